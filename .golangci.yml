@@ -28,7 +28,7 @@ linters:
     rules:
       # Only the diagnosis and what Apply runs must not see the clock, chance or the environment.
       - linters: [forbidigo]
-        path-except: ^(fsm|spt|northbound/diagnose|internal/text/shorten|internal/text/unicode15)/
+        path-except: ^(fsm|spt|northbound/diagnose|internal/config/namerules|internal/text/(shorten|unicode15))/
       - linters: [forbidigo, unparam]
         path: _test\.go$
       # Tests and development tools run programs and write files of their own choice.
@@ -84,209 +84,35 @@ linters:
         - pattern: ^os\..*$
           pkg: ^os$
           msg: replicas differ in their environment and files
-    # Imports point downwards: each package names what it may use of ours.
+    # TestImportsPointDownwards in docs has the order of the folders.
     depguard:
       rules:
-        proto:
-          list-mode: lax
-          files: ["**/proto/**"]
-          allow: [github.com/slim-cp/slim-cp/proto]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: proto is the ground floor}]
-        ground:
-          list-mode: lax
-          files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "**/internal/filecall/*.go", "**/internal/shorten/*.go", "**/internal/sleep/*.go", "**/internal/unicode15/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire, internal/files/filecall, internal/text/shorten and internal/text/unicode15 use internal/sleep only"}]
-        budget:
-          list-mode: lax
-          files: ["**/budget/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: budget uses metrics and internal/sleep only}]
-        admin:
-          list-mode: lax
-          files: ["**/admin/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/internal/sameorigin]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: admin uses budget and internal/network/admin only}]
-        segmenttemplate:
-          list-mode: lax
-          files: ["**/segmenttemplate/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/shorten]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "segmenttemplate uses proto, internal/files/input and internal/text/shorten only"}]
-        config:
-          list-mode: lax
-          files: ["**/config/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/segmenttemplate, github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/namerules, github.com/slim-cp/slim-cp/internal/nearest, github.com/slim-cp/slim-cp/internal/shorten]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "config uses segmenttemplate, proto and small internal packages only"}]
-        fleetconfig:
-          list-mode: lax
-          files: ["**/config/fleetconfig/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/proto]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/config uses config and proto only}]
-        auth:
-          list-mode: lax
-          files: ["**/auth/*.go", "**/auth/login/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/internal/dial, github.com/slim-cp/slim-cp/internal/expiry, github.com/slim-cp/slim-cp/internal/filecall, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging, spire, internal/network/dial, internal/auth, internal/files/filecall, internal/files/input and internal/sleep only"}]
-        clusterfiles:
-          list-mode: lax
-          files: ["**/internal/clusterfiles/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/internal/preflight, github.com/slim-cp/slim-cp/internal/gitignore, github.com/slim-cp/slim-cp/internal/fleetdoc]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "cmd/cli/clusterfiles uses caller, config, northbound/fleetdoc, cmd/cli/gitignore, server/preflight, internal/files/durable and internal/files/input only"}]
-        caller:
-          list-mode: lax
-          files: ["**/caller/*.go", "!$test"]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: caller uses nothing of ours}]
-        peer:
-          list-mode: lax
-          files: ["**/cluster/peer/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cluster/peer uses internal/sleep and proto only}]
-        parts:
-          list-mode: lax
-          files: ["**/cluster/parts/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/budget]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/network/parts uses budget and proto only}]
-        raftlog:
-          list-mode: lax
-          files: ["**/cluster/raftlog/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/cluster/durable]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cluster/internal/raftlog uses internal/files/durable only}]
-        durable:
-          list-mode: lax
-          files: ["**/cluster/durable/*.go", "!$test"]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/files/durable uses nothing of ours}]
-        snapshotfile:
-          list-mode: lax
-          files: ["**/cluster/snapshotfile/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/fsm]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cluster/snapshotfile uses internal/files/durable and fsm only}]
         fsm:
           list-mode: lax
-          files: ["**/fsm/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/spt, github.com/slim-cp/slim-cp/fsm/topology, github.com/slim-cp/slim-cp/internal/namerules, github.com/slim-cp/slim-cp/internal/pin, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/unicode15]
+          files: ["**/fsm/**", "!$test"]
+          allow:
+            - github.com/slim-cp/slim-cp/fsm
+            - github.com/slim-cp/slim-cp/internal/config/namerules
+            - github.com/slim-cp/slim-cp/internal/text/shorten
+            - github.com/slim-cp/slim-cp/internal/text/unicode15
+            - github.com/slim-cp/slim-cp/proto
+            - github.com/slim-cp/slim-cp/spt
           deny:
-            - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt, fsm/topology, internal/config/namerules, fsm, internal/text/shorten and internal/text/unicode15 only"}
+            - {pkg: github.com/slim-cp/slim-cp, desc: Apply runs only packages that are checked for determinism}
             - {pkg: crypto/rand, desc: Apply must be deterministic}
             - {pkg: net, desc: Apply must not leave the process}
-        keyring:
-          list-mode: lax
-          files: ["**/keyring/*.go", "**/watch/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "keyring and watch use auth, fsm, internal/sleep and proto only"}]
-        topology:
-          list-mode: lax
-          files: ["**/fsm/topology/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/spt]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: fsm/topology uses proto and spt only}]
-        cluster:
-          list-mode: lax
-          files: ["**/cluster/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/cluster/peer, github.com/slim-cp/slim-cp/cluster/parts, github.com/slim-cp/slim-cp/cluster/raftlog, github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/cluster/internal, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "cluster uses fsm, budget, logging, metrics, sleep, proto and its own parts only"}]
-        cluster-parts:
-          list-mode: lax
-          files: ["**/cluster/internal/*/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/cluster/, github.com/slim-cp/slim-cp/internal/leftovers, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "the parts of cluster use each other, fsm, budget, logging, leftovers, sleep and proto only"}]
-        southbound:
-          list-mode: lax
-          files: ["**/southbound/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/tracing, github.com/slim-cp/slim-cp/southbound/internal, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/listener, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry, github.com/slim-cp/slim-cp/internal/redact, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/sidecar/heartbeat, github.com/slim-cp/slim-cp/internal/sidecar/note, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound uses its brief, listener, push and retry, cluster, auth, keyring, fsm, budget, metrics, tracing, small internal packages and proto only"}]
-        sidecar:
-          list-mode: lax
-          files: ["**/internal/sidecar/note/*.go", "**/internal/sidecar/ping/*.go", "**/internal/sidecar/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sidecar/, github.com/slim-cp/slim-cp/internal/dial, github.com/slim-cp/slim-cp/internal/redact, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/sleep, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/retry]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "sidecar uses its own parts, budget, southbound/brief, internal/sleep, small internal packages and proto only"}]
-        dial:
-          list-mode: lax
-          files: ["**/internal/dial/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/network/dial uses internal/files/input and internal/sleep only}]
-        simfleet:
-          list-mode: lax
-          files: ["**/internal/dev/simfleet/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/dataplane, github.com/slim-cp/slim-cp/internal/sidecar, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "cmd/cli/dev/simfleet uses dataplane, sidecar, internal/sleep and proto only"}]
-        relay:
-          list-mode: lax
-          files: ["**/southbound/relay/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/southbound, github.com/slim-cp/slim-cp/internal/sidecar/note, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound/relay uses southbound, cluster, fsm, budget, metrics, southbound/note, internal/sleep and proto only"}]
-        push:
-          list-mode: lax
-          files: ["**/southbound/push/*.go", "**/southbound/brief/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/southbound/push]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound/push uses fsm and proto only, and southbound/brief also push"}]
-        listener:
-          list-mode: lax
-          files: ["**/southbound/listener/*.go", "**/southbound/retry/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/internal/filecall, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/network/listener and internal/sleep use internal/files/filecall and internal/sleep only}]
-        upper:
-          list-mode: lax
-          files: ["**/reconciler/*.go", "**/northbound/*.go", "!$test"]
-          allow:
-            - github.com/slim-cp/slim-cp/proto
-            - github.com/slim-cp/slim-cp/fsm
-            - github.com/slim-cp/slim-cp/internal/fleetdoc
-            - github.com/slim-cp/slim-cp/reconciler/internal
-            - github.com/slim-cp/slim-cp/cluster
-            - github.com/slim-cp/slim-cp/southbound
-            - github.com/slim-cp/slim-cp/budget
-            - github.com/slim-cp/slim-cp/metrics
-            - github.com/slim-cp/slim-cp/segmenttemplate
-            - github.com/slim-cp/slim-cp/caller
-            - github.com/slim-cp/slim-cp/logging
-            - github.com/slim-cp/slim-cp/keyring
-            - github.com/slim-cp/slim-cp/auth
-            - github.com/slim-cp/slim-cp/watch
-            - github.com/slim-cp/slim-cp/tracing
-            - github.com/slim-cp/slim-cp/internal/channelids
-            - github.com/slim-cp/slim-cp/internal/diagnose
-            - github.com/slim-cp/slim-cp/internal/dialfailure
-            - github.com/slim-cp/slim-cp/internal/input
-            - github.com/slim-cp/slim-cp/internal/linkkey
-            - github.com/slim-cp/slim-cp/internal/nearest
-            - github.com/slim-cp/slim-cp/internal/pin
-            - github.com/slim-cp/slim-cp/internal/redact
-            - github.com/slim-cp/slim-cp/internal/sidecar/note
-            - github.com/slim-cp/slim-cp/internal/sleep
-            - github.com/slim-cp/slim-cp/internal/shorten
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, fsm/channelids, northbound/diagnose, southbound/dialfailure, northbound/fleetdoc, internal/files/input, southbound/linkkey, internal/text/nearest, fsm, southbound/redact, internal/text/shorten and proto only"}]
-        diagnose:
-          list-mode: lax
-          files: ["**/internal/diagnose/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/internal]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "northbound/diagnose reads a view, and asks nobody"}]
-        console:
-          list-mode: lax
-          files: ["**/console/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/northbound, github.com/slim-cp/slim-cp/watch, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/internal/diagnose, github.com/slim-cp/slim-cp/internal/nearest, github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/troubleshooting]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "console uses northbound, watch, fsm, northbound/diagnose, internal/text/nearest, northbound/troubleshooting and proto only"}]
-        server:
-          list-mode: lax
-          files: ["**/server/*.go", "**/server/*/*.go", "**/server/internal/*/*.go", "!$test"]
-          deny:
-            - {pkg: github.com/slim-cp/slim-cp/cmd, desc: commands use the server}
-            - {pkg: github.com/slim-cp/slim-cp/dataplane, desc: simulated nodes are for tests}
-            - {pkg: github.com/slim-cp/slim-cp/test, desc: test rigs use the server}
-        manual:
-          list-mode: lax
-          files: ["**/cmd/manual/*.go"]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cmd/cli/manual uses nothing of ours}]
         sqlite:
           list-mode: lax
           files: ["$all", "!**/cmd/slim-cp-import/*.go", "!**/test/e2e/import_test.go"]
           deny: [{pkg: modernc.org, desc: only slim-cp-import links SQLite}]
-        dataplane:
+        simulator:
           list-mode: lax
-          files: ["**/dataplane/*.go", "!$test"]
+          files: ["**/internal/simulator/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: dataplane uses proto and internal/sleep only}]
-        test:
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: simulated nodes share no logic with the control plane}]
+        outside:
           list-mode: lax
-          files: ["**/test/e2e/*.go", "**/test/interop/*.go", "**/test/observer/*.go", "**/test/process/*.go", "**/test/upgrade/*.go"]
+          files: ["**/test/e2e/*.go", "**/test/interop/*.go", "**/test/rig/observer/*.go", "**/test/rig/process/*.go", "**/test/upgrade/*.go"]
           # Package ping serves as an application of a real node, which fills its queues faster than Python can.
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/test, github.com/slim-cp/slim-cp/dataplane, github.com/slim-cp/slim-cp/internal/sidecar/ping]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/test, github.com/slim-cp/slim-cp/internal/simulator, github.com/slim-cp/slim-cp/sidecar/ping]
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: these tests see slim-cp from outside}]

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestHalfOfTheVotersDoNotSetTheClockBack(t *testing.T) {
@@ -25,7 +26,7 @@ func TestHalfOfTheVotersDoNotSetTheClockBack(t *testing.T) {
 		e.transfer("a")
 		before := a.View().Clock()
 		offset.Store(int64(-time.Hour))
-		if pass(15 * time.Second); a.View().Clock().Before(before) {
+		if bubble.PassAndSettle(15 * time.Second); a.View().Clock().Before(before) {
 			t.Errorf("the clock went from %v to %v", before, a.View().Clock())
 		}
 	})

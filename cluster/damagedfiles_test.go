@@ -14,29 +14,24 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // repairTime is long enough for a running replica to notice what has happened to its files.
 const repairTime = 5 * time.Second
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // flipAfter flips the lowest bit of the byte that follows the first match of a pattern in a file.
 func flipAfter(t *testing.T, path, pattern string) {
 	t.Helper()
 	content, err := os.ReadFile(path)
-	must(t, err)
+	must.Succeed(t, err)
 	match := regexp.MustCompile(pattern).FindIndex(content)
 	if match == nil {
 		t.Fatalf("%s lacks %s: %s", path, pattern, content)
 	}
 	content[match[1]] ^= 1
-	must(t, os.WriteFile(path, content, 0o600))
+	must.Succeed(t, os.WriteFile(path, content, 0o600))
 }
 
 // restoreOwnState saves the state and restores it, so that the log does not lead up to the newest snapshot.
@@ -44,9 +39,9 @@ func restoreOwnState(t *testing.T, leader *cluster.Replica) {
 	t.Helper()
 	var saved bytes.Buffer
 	_, err := leader.SaveSnapshot(t.Context(), &saved)
-	must(t, err)
+	must.Succeed(t, err)
 	_, err = leader.RestoreSnapshot(t.Context(), &saved, false, keepNothing)
-	must(t, err)
+	must.Succeed(t, err)
 }
 
 func newestSnapshot(t *testing.T, dir string) string {
@@ -75,7 +70,7 @@ var snapshotDamages = map[string]func(t *testing.T, snapshot string){
 func without(name string) func(*testing.T, string) {
 	return func(t *testing.T, dir string) {
 		t.Helper()
-		must(t, os.RemoveAll(filepath.Join(dir, name)))
+		must.Succeed(t, os.RemoveAll(filepath.Join(dir, name)))
 	}
 }
 
@@ -84,9 +79,9 @@ func flipped(name, pattern string) func(*testing.T, string) {
 	return func(t *testing.T, dir string) {
 		t.Helper()
 		paths, err := filepath.Glob(filepath.Join(dir, name))
-		must(t, err)
+		must.Succeed(t, err)
 		flipAfter(t, paths[0], pattern)
-		must(t, os.Chtimes(paths[0], time.Now(), time.Now())) // The real clock may not have ticked since the file was written.
+		must.Succeed(t, os.Chtimes(paths[0], time.Now(), time.Now())) // The real clock may not have ticked since the file was written.
 	}
 }
 
@@ -128,7 +123,7 @@ func TestADamagedSnapshotIsReplacedFromTheLog(t *testing.T) {
 				damaged := newestSnapshot(t, options.DataDir)
 				spoil(t, damaged)
 				replica = start(t, options)
-				pass(repairTime)
+				bubble.PassAndSettle(repairTime)
 				if left := snapshotDirs(t, options.DataDir); replica.View().NodeCount() != 12 || len(left) != 1 || left[0] == damaged {
 					t.Errorf("%d nodes, and the snapshots %v", replica.View().NodeCount(), left)
 				}
@@ -143,7 +138,7 @@ func TestASnapshotOfAnOlderVersionGetsAChecksum(t *testing.T) {
 		replica := start(t, options)
 		restoreOwnState(t, replica)
 		stop(t, replica)
-		must(t, os.RemoveAll(newestSnapshot(t, options.DataDir)+"/meta.sum"))
+		must.Succeed(t, os.RemoveAll(newestSnapshot(t, options.DataDir)+"/meta.sum"))
 		stop(t, start(t, options))
 		snapshotDamages["member's id"](t, newestSnapshot(t, options.DataDir))
 		wantRefused(t, options, "is damaged")
@@ -169,9 +164,9 @@ func TestALeaderReplacesADamagedSnapshotForANewcomer(t *testing.T) {
 func rot(t *testing.T, snapshot string) {
 	t.Helper()
 	info, err := os.Stat(snapshot + "/state.bin")
-	must(t, err)
+	must.Succeed(t, err)
 	damage(t, snapshot)
-	must(t, os.Chtimes(snapshot+"/state.bin", info.ModTime(), info.ModTime()))
+	must.Succeed(t, os.Chtimes(snapshot+"/state.bin", info.ModTime(), info.ModTime()))
 }
 
 func TestARottenSnapshotIsReplacedWithinAnHour(t *testing.T) {
@@ -180,7 +175,7 @@ func TestARottenSnapshotIsReplacedWithinAnHour(t *testing.T) {
 		replica := start(t, options)
 		restoreOwnState(t, replica)
 		rot(t, newestSnapshot(t, options.DataDir))
-		pass(time.Hour + repairTime)
+		bubble.PassAndSettle(time.Hour + repairTime)
 		stop(t, replica)
 		start(t, options)
 	})
@@ -204,11 +199,11 @@ func TestARunningReplicaWritesItsFilesAgain(t *testing.T) {
 				e.form(names...)
 				restoreOwnState(t, e.replicas[e.leader()])
 				e.waitApplied(propose(t, e.replicas["a"], register(1)).Index)
-				pass(recordingTime)
+				bubble.PassAndSettle(recordingTime)
 				for _, name := range names {
 					spoil(t, e.dirs[name])
 				}
-				pass(repairTime)
+				bubble.PassAndSettle(repairTime)
 				for _, name := range names {
 					for _, file := range []string{"snapshots", "identity.json", "membership.json", "committed", "lock"} {
 						if info, err := os.Stat(filepath.Join(e.dirs[name], file)); err != nil || info.Size() == 0 || info.Mode().Perm()&0o077 != 0 {
@@ -232,12 +227,12 @@ func TestASnapshotThatCannotBeReplacedIsInTheStatus(t *testing.T) {
 		replica, snapshots := start(t, options), filepath.Join(options.DataDir, "snapshots")
 		restoreOwnState(t, replica)
 		noted := func() bool { return strings.Contains(fmt.Sprint(ownStatus(t, replica).Notes), "damaged snapshot") }
-		must(t, errors.Join(os.RemoveAll(snapshots), os.WriteFile(snapshots, nil, 0o600)))
-		if pass(repairTime); !noted() {
+		must.Succeed(t, errors.Join(os.RemoveAll(snapshots), os.WriteFile(snapshots, nil, 0o600)))
+		if bubble.PassAndSettle(repairTime); !noted() {
 			t.Error("the status has no note")
 		}
-		must(t, os.Remove(snapshots))
-		if pass(repairTime); noted() {
+		must.Succeed(t, os.Remove(snapshots))
+		if bubble.PassAndSettle(repairTime); noted() {
 			t.Error("the note stays")
 		}
 	})
@@ -277,7 +272,7 @@ func TestALostLogBesideASnapshotIsRefused(t *testing.T) {
 		replica := start(t, options)
 		snapshot(t, replica)
 		stop(t, replica)
-		must(t, os.Remove(filepath.Join(options.DataDir, "raft.db")))
+		must.Succeed(t, os.Remove(filepath.Join(options.DataDir, "raft.db")))
 		wantRefused(t, options, "has lost its raft.db")
 	})
 }
@@ -293,17 +288,17 @@ func TestAMajorityWhoseLogsAreGoneAcknowledgesNothing(t *testing.T) {
 				e.transfer("a")
 				logOf := func(name string) string { return filepath.Join(e.dirs[name], "raft.db") }
 				for _, name := range []string{"a", "b"} {
-					must(t, os.Rename(logOf(name), logOf(name)+".moved"))
+					must.Succeed(t, os.Rename(logOf(name), logOf(name)+".moved"))
 					if replaced {
 						content, err := os.ReadFile(logOf(name) + ".moved")
-						must(t, errors.Join(err, os.WriteFile(logOf(name), content, 0o600)))
+						must.Succeed(t, errors.Join(err, os.WriteFile(logOf(name), content, 0o600)))
 					}
 				}
 				for _, name := range []string{"a", "c"} {
 					if _, err := e.replicas[name].Propose(t.Context(), register(1)); err == nil {
 						t.Errorf("%s has acknowledged a change", name)
 					}
-					pass(repairTime)
+					bubble.PassAndSettle(repairTime)
 				}
 				for _, name := range []string{"a", "b"} {
 					problem := memberOf(t, e.replicas["c"].Status(t.Context()), e.replicas[name].ReplicaID()).Problem
@@ -311,7 +306,7 @@ func TestAMajorityWhoseLogsAreGoneAcknowledgesNothing(t *testing.T) {
 						t.Errorf("the status says %q of %s, which has ended with %v", problem, name, e.replicas[name].Err())
 					}
 				}
-				must(t, errors.Join(os.Rename(logOf("a")+".moved", logOf("a")), os.Rename(logOf("b")+".moved", logOf("b"))))
+				must.Succeed(t, errors.Join(os.Rename(logOf("a")+".moved", logOf("a")), os.Rename(logOf("b")+".moved", logOf("b"))))
 				propose(t, e.replicas["c"], register(2))
 				eventually(t, "all are healthy", func() bool { return e.replicas["c"].Status(t.Context()).FailureTolerance == 1 })
 			})
@@ -335,11 +330,11 @@ func TestALogThatIsDamagedUnderARunningReplicaStopsIt(t *testing.T) {
 				replica, path := start(t, options), filepath.Join(options.DataDir, "raft.db")
 				synctest.Wait()
 				older, err := os.ReadFile(path)
-				must(t, err)
+				must.Succeed(t, err)
 				propose(t, replica, register(1))
 				file, err := os.OpenFile(path, os.O_WRONLY, 0)
-				must(t, err)
-				must(t, errors.Join(spoil(file, older), file.Close()))
+				must.Succeed(t, err)
+				must.Succeed(t, errors.Join(spoil(file, older), file.Close()))
 				if _, err := replica.Propose(t.Context(), register(2)); err == nil {
 					t.Error("it has acknowledged a change")
 				}
@@ -376,7 +371,7 @@ func TestALeaderReplacesADamagedSnapshotForTheFollowerThatItNeeds(t *testing.T) 
 		e.kill("c")
 		rot(t, newestSnapshot(t, e.dirs["a"]))
 		cutOff.Store(false)
-		if pass(20 * time.Second); !hasNode(e.replicas["b"].View(), 1) {
+		if bubble.PassAndSettle(20 * time.Second); !hasNode(e.replicas["b"].View(), 1) {
 			t.Errorf("b is not fed, and a is %v: %v", a.Raft().State(), a.Err())
 		}
 	})

@@ -11,7 +11,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
@@ -70,7 +71,7 @@ func TestLeaderThatAppliesNothingIsNotHealthy(t *testing.T) {
 			if time.Since(began) > 17*time.Second {
 				t.Fatal("it is called healthy")
 			}
-			pass(time.Second)
+			bubble.PassAndSettle(time.Second)
 		}
 		if took := time.Since(began); took < 14*time.Second {
 			t.Errorf("it is called not healthy after %s", took)
@@ -95,16 +96,16 @@ func TestLeaderThatComesRoundIsHealthy(t *testing.T) {
 		defer stop(t, replica)
 		release := holdApply(store)
 		checkpointAsLeader(t, replica)
-		pass(19 * time.Second)
+		bubble.PassAndSettle(19 * time.Second)
 		if replica.Problem() == "" {
 			t.Fatal("it is called healthy")
 		}
 		release()
-		pass(2 * time.Second)
+		bubble.PassAndSettle(2 * time.Second)
 		if status := ownStatus(t, replica); !status.Healthy || replica.Problem() != "" {
 			t.Errorf("its problem is %q", status.Problem)
 		}
-		pass(5 * time.Minute)
+		bubble.PassAndSettle(5 * time.Minute)
 		if err := replica.Err(); err != nil {
 			t.Error(err)
 		}
@@ -118,7 +119,7 @@ func TestQuietLeaderIsHealthy(t *testing.T) {
 		replica := start(t, cluster.Options{}.WithLogs(logs.wrap))
 		before := len(logs.written())
 		for range 600 {
-			pass(time.Second)
+			bubble.PassAndSettle(time.Second)
 			if problem := replica.Problem(); problem != "" {
 				t.Fatal(problem)
 			}
@@ -130,7 +131,7 @@ func TestQuietLeaderIsHealthy(t *testing.T) {
 		before = len(logs.written())
 		for i := range 100 {
 			propose(t, replica, register(i))
-			pass(time.Second)
+			bubble.PassAndSettle(time.Second)
 		}
 		if wrote := len(logs.written()) - before; wrote > 105 {
 			t.Errorf("%d entries for 100 commands", wrote)
@@ -148,13 +149,13 @@ func TestRequestsAreForgottenAfterAMinute(t *testing.T) {
 			return &slimcppb.Command{RequestId: "once", Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: "s"}}}
 		}
 		propose(t, replica, command())
-		pass(10 * time.Second)
+		bubble.PassAndSettle(10 * time.Second)
 		ahead.Store(int64(24 * time.Hour))
-		pass(48 * time.Second)
+		bubble.PassAndSettle(48 * time.Second)
 		if !propose(t, replica, command()).Repeated {
 			t.Error("it was forgotten within a minute")
 		}
-		pass(30 * time.Second)
+		bubble.PassAndSettle(30 * time.Second)
 		if index, remembered := replica.View().OldestRequest(); remembered {
 			t.Errorf("after 88 s that of entry %d is remembered", index)
 		}

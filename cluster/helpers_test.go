@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -22,7 +21,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // TestMain runs more tests at a time than there are processors: ensembles mostly
@@ -103,16 +103,7 @@ func stop(tb testing.TB, replica *cluster.Replica) {
 }
 
 // eventually polls a condition.
-func eventually(tb testing.TB, what string, condition func() bool) {
-	tb.Helper()
-	deadline := time.Now().Add(timeout)
-	for !condition() {
-		if time.Now().After(deadline) {
-			tb.Fatal("not in time:", what)
-		}
-		<-time.After(5 * time.Millisecond)
-	}
-}
+var eventually = must.Wait{Timeout: timeout, Interval: 5 * time.Millisecond}.UntilTrue
 
 // register is a command that registers a node of its own.
 func register(i int) *slimcppb.Command {
@@ -152,12 +143,6 @@ func read(tb testing.TB, replica *cluster.Replica) (view *fsm.View) {
 		return err == nil
 	})
 	return view
-}
-
-// pass lets fake time pass, and waits for all that is due by then.
-func pass(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
 }
 
 // snapshot writes one, however slow the disk is.

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // filteredTransport is a transport that loses some of what a leader sends.
@@ -66,7 +68,7 @@ func twoHistories(t *testing.T, withSnapshot bool, changeA func(*cluster.Options
 	e := newEnsemble(t)
 	e.fencing = true
 	e.form("a", "b", "c")
-	pass(recordingTime)
+	bubble.PassAndSettle(recordingTime)
 	images := map[string]string{"a": e.liveImage("a"), "b": e.liveImage("b")}
 	elect := func(others ...string) uint64 {
 		e.start("a", changeA)
@@ -155,7 +157,7 @@ func TestAReplicaWithAnotherHistoryWinsNoElection(t *testing.T) {
 		e.killAll()
 		b, c := e.start("b", patient), e.start("c")
 		term := b.Raft().CurrentTerm()
-		if pass(recordingTime); b.Raft().CurrentTerm() != term || !strings.Contains(c.Alarm(), "has another history") {
+		if bubble.PassAndSettle(recordingTime); b.Raft().CurrentTerm() != term || !strings.Contains(c.Alarm(), "has another history") {
 			t.Errorf("the term went from %d to %d, and c says %q", term, b.Raft().CurrentTerm(), c.Alarm())
 		}
 		waitReady(t, e.start("a"))
@@ -191,12 +193,12 @@ func interruptRestore(t *testing.T, withSnapshot, withEntry string) *ensemble {
 	a := e.replicas["a"]
 	var saved bytes.Buffer
 	_, err := a.SaveSnapshot(t.Context(), &saved)
-	must(t, err)
+	must.Succeed(t, err)
 	e.waitApplied(propose(t, a, register(1)).Index)
-	pass(recordingTime)
+	bubble.PassAndSettle(recordingTime)
 	index := a.LastLogIndex()
 	go func() { _, _ = a.RestoreSnapshot(t.Context(), &saved, false, keepNothing) }()
-	pass(500 * time.Millisecond)
+	bubble.PassAndSettle(500 * time.Millisecond)
 	if restoredAt.Load() <= index {
 		t.Fatal("no restore has begun")
 	}
@@ -296,7 +298,7 @@ func formerLeader(t *testing.T, change func(*cluster.Options)) (*ensemble, fullD
 	a := e.replicas["a"]
 	unknownField := protowire.AppendBytes(protowire.AppendTag(nil, 1000, protowire.BytesType), make([]byte, 500<<10))
 	for range 10 {
-		must(t, a.Raft().Apply(unknownField, time.Second).Error())
+		must.Succeed(t, a.Raft().Apply(unknownField, time.Second).Error())
 	}
 	e.waitApplied(a.View().Index())
 	e.network.isolate("a", true)
@@ -314,7 +316,7 @@ func TestAFormerLeaderWithAFullDiskAppliesNothingUncommitted(t *testing.T) {
 		a := e.replicas["a"]
 		disk.deletionsFail.Store(true)
 		e.network.isolate("a", false)
-		if pass(150 * time.Second); hasNode(a.View(), 1) {
+		if bubble.PassAndSettle(150 * time.Second); hasNode(a.View(), 1) {
 			t.Error("it has applied a command that was never committed")
 		}
 		disk.deletionsFail.Store(false)
@@ -345,7 +347,7 @@ func TestAFormerLeaderKeepsNoUncommittedEntriesBeforeASnapshot(t *testing.T) {
 		a := e.replicas["a"]
 		applied, uncommitted := a.View().Index(), a.LastLogIndex()
 		for _, name := range []string{"b", "c"} {
-			must(t, e.replicas[name].Raft().ReloadConfig(withTrailingLogs(e.replicas[name].Raft().ReloadableConfig(), 1)))
+			must.Succeed(t, e.replicas[name].Raft().ReloadConfig(withTrailingLogs(e.replicas[name].Raft().ReloadableConfig(), 1)))
 			snapshot(t, e.replicas[name])
 		}
 		e.network.isolate("a", false)
@@ -368,7 +370,7 @@ func TestAFollowerWithAnotherHistoryServesNoReadAfterItAcknowledgedAnEmptyEntry(
 		e := newEnsemble(t)
 		e.fencing = true
 		e.form("a", "b", "c")
-		pass(recordingTime)
+		bubble.PassAndSettle(recordingTime)
 		images := map[string]string{"a": e.liveImage("a"), "b": e.liveImage("b")}
 		e.killAll()
 		e.start("a")
@@ -389,7 +391,7 @@ func TestAFollowerWithAnotherHistoryServesNoReadAfterItAcknowledgedAnEmptyEntry(
 			return ok && strings.HasPrefix(to, "c-") && slices.ContainsFunc(appending.Entries, func(entry *raft.Log) bool { return entry.Type == raft.LogCommand })
 		}, losesNothing)))
 		propose(t, e.replicas["a"], register(1))
-		pass(time.Second)
+		bubble.PassAndSettle(time.Second)
 		if view, err := e.replicas["c"].Read(t.Context()); err == nil {
 			t.Errorf("c serves a read with %v", nodeIDs(view))
 		}
@@ -413,17 +415,17 @@ func TestAFollowerWithAFullDiskIsSentNoOlderSnapshot(t *testing.T) {
 			for i := range 4 {
 				e.waitApplied(propose(t, a, register(int(a.View().Index())+100+i)).Index)
 			}
-			must(t, replica.Raft().ReloadConfig(withTrailingLogs(replica.Raft().ReloadableConfig(), 1)))
+			must.Succeed(t, replica.Raft().ReloadConfig(withTrailingLogs(replica.Raft().ReloadableConfig(), 1)))
 			snapshot(t, replica)
 		}
 		applied := b.View().Index()
 		disk.writesFail.Store(true)
 		propose(t, a, register(1))
-		if pass(20 * time.Second); b.View().Index() < applied {
+		if bubble.PassAndSettle(20 * time.Second); b.View().Index() < applied {
 			t.Errorf("b's state went back from index %d to %d", applied, b.View().Index())
 		}
 		disk.writesFail.Store(false)
-		if pass(20 * time.Second); !hasNode(b.View(), 1) {
+		if bubble.PassAndSettle(20 * time.Second); !hasNode(b.View(), 1) {
 			t.Errorf("b stays at index %d, and a is at %d", b.View().Index(), a.View().Index())
 		}
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestALoneReplicaRaisesAnOldSchemaNoFurtherThanThePreviousRelease(t *testing.T) {
@@ -29,7 +30,7 @@ func TestAnOldSchemaStaysUntilALostMemberOfAnOldVersionIsRemoved(t *testing.T) {
 		e := newEnsemble(t)
 		e.knownSchema = fsm.OldestServedSchema - 1
 		e.form("a", "b", "c")
-		pass(time.Second) // All have recorded their version.
+		bubble.PassAndSettle(time.Second) // All have recorded their version.
 		lost := e.replicas["c"].ReplicaID()
 		for _, name := range []string{"a", "b", "c"} {
 			e.kill(name)
@@ -38,7 +39,7 @@ func TestAnOldSchemaStaysUntilALostMemberOfAnOldVersionIsRemoved(t *testing.T) {
 		e.start("a")
 		e.start("b")
 		leader, follower := e.replicas[e.leader()], e.replicas[e.followers()[0]]
-		pass(time.Second)
+		bubble.PassAndSettle(time.Second)
 
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()

@@ -15,6 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func TestALoneReplicaWhoseLogIsGoneWaitsForIt(t *testing.T) {
@@ -23,17 +25,17 @@ func TestALoneReplicaWhoseLogIsGoneWaitsForIt(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				options := cluster.Options{DataDir: t.TempDir()}
 				replica, path := start(t, options), filepath.Join(options.DataDir, "raft.db")
-				must(t, os.Rename(path, path+".moved"))
+				must.Succeed(t, os.Rename(path, path+".moved"))
 				if writes {
 					if _, err := replica.Propose(t.Context(), register(1)); err == nil {
 						t.Error("it has acknowledged a change")
 					}
 				}
-				if pass(3 * time.Minute); replica.Err() != nil {
+				if bubble.PassAndSettle(3 * time.Minute); replica.Err() != nil {
 					t.Fatalf("it stops with %v", replica.Err())
 				}
-				must(t, os.Rename(path+".moved", path))
-				pass(3 * repairTime)
+				must.Succeed(t, os.Rename(path+".moved", path))
+				bubble.PassAndSettle(3 * repairTime)
 				propose(t, replica, register(2))
 			})
 		})
@@ -51,7 +53,7 @@ func TestTheStatusDoesNotBelieveAReplicaWhoseLogIsGone(t *testing.T) {
 				for _, name := range gone {
 					without("raft.db")(t, e.dirs[name])
 				}
-				pass(repairTime + 10*time.Second)
+				bubble.PassAndSettle(repairTime + 10*time.Second)
 				leader := e.replicas["c"].Status(t.Context()).LeaderID
 				if (leader == "") != (len(gone) == 2) {
 					t.Fatalf("c names the leader %q", leader)
@@ -140,7 +142,7 @@ func TestAFollowerKeepsNoSnapshotThatArrivedDamaged(t *testing.T) {
 		restoreOwnState(t, e.replicas["a"])
 		propose(t, e.replicas["a"], register(1))
 		eventually(t, "c gets the snapshot", sent.Load)
-		pass(time.Second)
+		bubble.PassAndSettle(time.Second)
 		e.kill("c")
 		e.kill("a")
 		if view := read(t, e.start("c")); !hasNode(view, 1) {
@@ -154,8 +156,8 @@ func TestAnIdleReplicaNoticesThatItsLogIsDamaged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		replica := e.start("a") // It waits for init or join.
-		must(t, os.Truncate(filepath.Join(e.dirs["a"], "raft.db"), 0))
-		if pass(repairTime); !errors.Is(replica.Err(), cluster.ErrStoreFailed) {
+		must.Succeed(t, os.Truncate(filepath.Join(e.dirs["a"], "raft.db"), 0))
+		if bubble.PassAndSettle(repairTime); !errors.Is(replica.Err(), cluster.ErrStoreFailed) {
 			t.Errorf("it ends with %v", replica.Err())
 		}
 	})
@@ -168,7 +170,7 @@ func TestAReplicaWhoseLogIsGoneWritesNoFileAgain(t *testing.T) {
 		start(t, options)
 		without("raft.db")(t, options.DataDir)
 		without("identity.json")(t, options.DataDir)
-		pass(repairTime)
+		bubble.PassAndSettle(repairTime)
 		if _, err := os.Stat(filepath.Join(options.DataDir, "identity.json")); err == nil {
 			t.Error("it has written its identity again")
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -135,7 +136,7 @@ func TestALeaderIsReplacedOnSlowDisks(t *testing.T) {
 					c := newSlowCluster(t)
 					c.slow(disks.slow, disks.sync)
 					stop := c.keepWriting("a")
-					pass(8 * time.Second)
+					bubble.PassAndSettle(8 * time.Second)
 					stop()
 					term, began := c.term("b"), time.Now()
 					end(c)
@@ -195,7 +196,7 @@ func TestALeaderStaysOnSlowDisks(t *testing.T) {
 			c := newSlowCluster(t, changes...)
 			c.slow("abc", sync)
 			term, stop := c.term("a"), c.keepWriting("b")
-			pass(time.Minute)
+			bubble.PassAndSettle(time.Minute)
 			terms, acknowledged = c.term("a")-term, stop()
 		})
 		return terms, acknowledged
@@ -218,7 +219,7 @@ func TestAnOperatorTransfersTheLeadershipOnSlowDisks(t *testing.T) {
 		c := newSlowCluster(t)
 		c.slow("abc", 250*time.Millisecond)
 		defer c.keepWriting("a")()
-		pass(5 * time.Second)
+		bubble.PassAndSettle(5 * time.Second)
 		if to, err := c.replicas["a"].TransferLeadership(t.Context(), "c"); err != nil || to != c.replicas["c"].ReplicaID() {
 			t.Errorf("the transfer to c: %q, %v", to, err)
 		}
@@ -241,7 +242,7 @@ func TestAFollowerWhoseDiskHangsKeepsNoLeaderInOffice(t *testing.T) {
 		if _, err := a.Propose(ctx, register(1)); err == nil || !leads(a) || hasNode(a.View(), 1) {
 			t.Errorf("while b is busy, the change ends with %v, and a leads: %t", err, leads(a))
 		}
-		if pass(3 * time.Second); leads(a) || b.Err() == nil {
+		if bubble.PassAndSettle(3 * time.Second); leads(a) || b.Err() == nil {
 			t.Errorf("a leads: %t, and b has ended with %v", leads(a), b.Err())
 		}
 	})
@@ -285,11 +286,11 @@ func TestAFencedFollowerAnswersNoHeartbeatWhileBusy(t *testing.T) {
 		c.kill("c")
 		c.slow("b", 4*time.Second)
 		go func() { _, _ = c.replicas["a"].Propose(t.Context(), register(1)) }()
-		if pass(2 * time.Second); !leads(c.replicas["a"]) {
+		if bubble.PassAndSettle(2 * time.Second); !leads(c.replicas["a"]) {
 			t.Fatal("a does not lead while b is busy")
 		}
 		c.replicas["b"].Fence("a reason")
-		if pass(time.Second); leads(c.replicas["a"]) {
+		if bubble.PassAndSettle(time.Second); leads(c.replicas["a"]) {
 			t.Error("a fenced replica keeps the leader in office")
 		}
 	})
@@ -304,7 +305,7 @@ func TestTheStatusOfASlowFollower(t *testing.T) {
 			c := newSlowCluster(t)
 			c.slow("c", sync)
 			defer c.keepWriting("a")()
-			pass(10 * time.Second)
+			bubble.PassAndSettle(10 * time.Second)
 			status := c.replicas["b"].Status(t.Context())
 			problem, note := memberOf(t, status, c.replicas["c"].ReplicaID()).Problem, c.replicas["c"].DiskNote()
 			if (note != "") != want.noted || status.FailureTolerance != want.tolerance || strings.Contains(problem, "too slow") != (want.tolerance == 0) {
@@ -324,7 +325,7 @@ func TestALeaderWhoseDiskStaysSlowHandsOver(t *testing.T) {
 			defer c.keepWriting("c")()
 			eventually(t, "c leads", func() bool { return leads(c.replicas["c"]) })
 			t.Logf("with syncs of %s after %s", sync, time.Since(began))
-			if pass(time.Minute); c.term("c") != term+1 {
+			if bubble.PassAndSettle(time.Minute); c.term("c") != term+1 {
 				t.Errorf("with syncs of %s: %d elections", sync, c.term("c")-term)
 			}
 		})
@@ -339,7 +340,7 @@ func TestASlowLeaderStaysIfTheMajorityNeedsIt(t *testing.T) {
 		c.slow("a", 400*time.Millisecond)
 		term := c.term("a")
 		defer c.keepWriting("b")()
-		if pass(30 * time.Second); c.term("a") != term {
+		if bubble.PassAndSettle(30 * time.Second); c.term("a") != term {
 			t.Errorf("%d elections", c.term("a")-term)
 		}
 	})
@@ -366,9 +367,9 @@ func TestALeaderStaysAfterAFewSlowWrites(t *testing.T) {
 		defer c.keepWriting("b")()
 		for range 5 {
 			c.slow("a", 400*time.Millisecond)
-			pass(3 * time.Second)
+			bubble.PassAndSettle(3 * time.Second)
 			c.slow("a", 0)
-			pass(3 * time.Second)
+			bubble.PassAndSettle(3 * time.Second)
 		}
 		if c.term("a") != term {
 			t.Errorf("%d elections", c.term("a")-term)
@@ -385,7 +386,7 @@ func TestTheLeadershipGoesRoundOnceAtMost(t *testing.T) {
 		for range 120 {
 			c.slow("abc", 0)
 			c.slow(c.leader(), 200*time.Millisecond)
-			pass(time.Second)
+			bubble.PassAndSettle(time.Second)
 		}
 		if elections := c.term("a") - term; elections < 2 || elections > 3 {
 			t.Errorf("%d elections", elections)
@@ -397,14 +398,14 @@ func TestTheLeadershipGoesRoundOnceAtMost(t *testing.T) {
 func TestAnIdleLeaderStaysAfterTwoSlowWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t)
-		pass(recordingTime)
+		bubble.PassAndSettle(recordingTime)
 		term, disk := c.term("a"), c.disks["a"]
 		before := disk.appends.Load()
 		c.slow("a", 150*time.Millisecond)
 		eventually(t, "two writes have begun", func() bool { return disk.appends.Load() >= before+2 })
 		synctest.Wait()
 		c.slow("a", 0)
-		if pass(20 * time.Second); c.term("a") != term {
+		if bubble.PassAndSettle(20 * time.Second); c.term("a") != term {
 			t.Errorf("%d elections", c.term("a")-term)
 		}
 	})
@@ -428,7 +429,7 @@ func TestASlowLeaderTriesAnotherSuccessor(t *testing.T) {
 		c.slow("b", 20*time.Millisecond)
 		c.slow("a", 400*time.Millisecond)
 		defer c.keepWriting("c")()
-		if pass(30 * time.Second); !leads(c.replicas["b"]) {
+		if bubble.PassAndSettle(30 * time.Second); !leads(c.replicas["b"]) {
 			t.Errorf("%s leads", c.leader())
 		}
 	})
@@ -486,15 +487,15 @@ func TestASlowFollowerInstallsASnapshot(t *testing.T) {
 				before := sent.Load()
 				if needed {
 					e.kill("b")
-					if pass(12 * time.Second); leads(a) {
+					if bubble.PassAndSettle(12 * time.Second); leads(a) {
 						t.Error("c keeps a leader in office that can commit nothing")
 					}
 					disk.takes.Store(0)
-					pass(20 * time.Second)
+					bubble.PassAndSettle(20 * time.Second)
 					return
 				}
 				index := propose(t, a, register(9)).Index
-				if pass(35 * time.Second); c.View().Index() < index || sent.Load() > before {
+				if bubble.PassAndSettle(35 * time.Second); c.View().Index() < index || sent.Load() > before {
 					t.Errorf("c has applied entry %d of %d, and was sent %d more snapshots", c.View().Index(), index, sent.Load()-before)
 				}
 			})
@@ -514,7 +515,7 @@ func TestAnEarlyElectionAndATransferExtendTheirTimeout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				slow := newSlowCluster(t)
-				pass(recordingTime)
+				bubble.PassAndSettle(recordingTime)
 				slow.slow(c.slow, 600*time.Millisecond)
 				slow.waitApplied(propose(t, slow.replicas["a"], register(1)).Index)
 				slow.waitWritten("c")

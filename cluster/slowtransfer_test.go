@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // Transfers of the leadership that take longer than the election timeout.
@@ -46,7 +47,7 @@ func TestTransferBetweenDistantReplicas(t *testing.T) {
 		defer writers.Wait()
 		defer stop()
 		for i := range 4 {
-			pass(70 * time.Millisecond) // so that an entry is always on its way
+			bubble.PassAndSettle(70 * time.Millisecond) // so that an entry is always on its way
 			writers.Go(func() {
 				for ctx.Err() == nil {
 					_, _ = a.Propose(ctx, register(i))
@@ -54,7 +55,7 @@ func TestTransferBetweenDistantReplicas(t *testing.T) {
 				}
 			})
 		}
-		pass(2 * time.Second)
+		bubble.PassAndSettle(2 * time.Second)
 
 		if to, err := a.TransferLeadership(t.Context(), "b"); err != nil || to != b.ReplicaID() {
 			t.Errorf("the transfer to b: %q, %v", to, err)
@@ -197,7 +198,7 @@ func TestFormerLeaderDoesNotClaimToLeadAfterItsTransfer(t *testing.T) {
 			if leading, term := e.replicas[from].Leadership(); leading {
 				t.Fatalf("after transfer %d, %s still claims to lead in term %d", round, from, term)
 			}
-			pass(200 * time.Millisecond)
+			bubble.PassAndSettle(200 * time.Millisecond)
 			from, to = to, from
 		}
 	})
@@ -230,7 +231,7 @@ func TestRequestThatWaitsBehindATransferIsRefusedByTheFormerLeader(t *testing.T)
 				t.Errorf("%s: the first transfer: %v", name, err)
 			}
 			for _, step := range [][2]string{{"b", "a"}, {"a", "c"}} { // The refusal must have released the lock.
-				pass(time.Second)
+				bubble.PassAndSettle(time.Second)
 				if _, err := e.replicas[step[0]].TransferLeadership(t.Context(), step[1]); err != nil {
 					t.Errorf("%s: the later transfer to %s: %v", name, step[1], err)
 				}
@@ -246,7 +247,7 @@ func TestFormerLeaderWithASlowDiskRefusesATransferToItself(t *testing.T) {
 		former := c.replicas["a"]
 		c.slow("a", time.Second)
 		former.Raft().LeadershipTransfer()
-		pass(700 * time.Millisecond)
+		bubble.PassAndSettle(700 * time.Millisecond)
 		if state := former.Raft().State(); state != raft.Follower {
 			t.Fatalf("the former leader is a %v", state)
 		}

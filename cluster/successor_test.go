@@ -16,6 +16,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -67,7 +68,7 @@ func TestNoReplacementWithoutDeadServerCleanup(t *testing.T) {
 		e.unite("a", "b", "c")
 		e.waitVoters("a", "b", "c")
 		e.returnEmpty("c", off)
-		pass(time.Minute)
+		bubble.PassAndSettle(time.Minute)
 		e.waitVotersOf([]string{"a", "b", "c"}, "a", "b", "c", "c")
 	})
 }
@@ -80,7 +81,7 @@ func TestOnlyNameAndAddressTogetherReplaceAMember(t *testing.T) {
 		e.form("a", "b", "c")
 		old := e.returnEmpty("c", func(o *cluster.Options) { o.Name = "other" })
 		e.start("d", func(o *cluster.Options) { o.Name, o.Peers.Join = "c", []string{"a:1"} })
-		pass(time.Minute)
+		bubble.PassAndSettle(time.Minute)
 		if members := e.replicas["a"].Members(); len(members) != 5 || e.replicas["a"].View().ReplicaRemoved(old) {
 			t.Errorf("members: %v", members)
 		}
@@ -110,7 +111,7 @@ func TestAMemberIsReplacedOnlyWhenNobodyReachesItAndItsSuccessorAnswers(t *testi
 		e.transfer("a")
 		stays := func(when string) {
 			t.Helper()
-			if pass(30 * time.Second); len(a.Members()) != 4 || a.View().ReplicaRemoved(old) {
+			if bubble.PassAndSettle(30 * time.Second); len(a.Members()) != 4 || a.View().ReplicaRemoved(old) {
 				t.Fatalf("%s: the members are %v", when, a.Members())
 			}
 		}
@@ -134,7 +135,7 @@ func TestNoReplacementWithoutAHealthyQuorum(t *testing.T) {
 		e.transfer("a")
 		e.replicas["b"].Distrust("its state differs")
 		old := e.returnEmpty("c")
-		pass(30 * time.Second)
+		bubble.PassAndSettle(30 * time.Second)
 		if a := e.replicas["a"]; len(a.Members()) != 4 || a.View().ReplicaRemoved(old) {
 			t.Errorf("members: %v", a.Members())
 		}
@@ -150,11 +151,11 @@ func TestNamesakeAtAnotherAddressDoesNotAllowARemovedName(t *testing.T) {
 		}
 		e.unite("a", "b", "c")
 		e.waitVotersOf([]string{"a", "b", "c"}, "a", "twin", "twin")
-		pass(5 * time.Second) // Each records its address.
+		bubble.PassAndSettle(5 * time.Second) // Each records its address.
 		if err := a.Remove(t.Context(), e.replicas["c"].ReplicaID()); err != nil {
 			t.Fatal(err)
 		}
-		if pass(15 * time.Second); !a.View().NameDenied("twin") {
+		if bubble.PassAndSettle(15 * time.Second); !a.View().NameDenied("twin") {
 			t.Error("the name is allowed, and no operator has said so")
 		}
 	})
@@ -206,7 +207,7 @@ func TestAFencedOnlyMemberDoesNotElectItself(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := e.start("a")
-		pass(time.Minute)
+		bubble.PassAndSettle(time.Minute)
 		if a.Raft().CurrentTerm() != term || a.Err() != nil || a.Fenced() != "a test" {
 			t.Errorf("term %d after %d; error %v; fenced for %q", a.Raft().CurrentTerm(), term, a.Err(), a.Fenced())
 		}
@@ -227,7 +228,7 @@ func TestADistrustedStateIsRestoredOnlyByForce(t *testing.T) {
 		if _, err := e.replicas["a"].RestoreSnapshot(t.Context(), saved(), false, keepNothing); !errors.Is(err, fsm.ErrSnapshot) || !strings.Contains(err.Error(), "--force") {
 			t.Errorf("without force: %v", err)
 		}
-		pass(time.Second) // The leader begins its work again.
+		bubble.PassAndSettle(time.Second) // The leader begins its work again.
 		if info, err := e.replicas["a"].RestoreSnapshot(t.Context(), saved(), true, keepNothing); err != nil || info.Distrusted != "" {
 			t.Errorf("with force: %+v, %v", info, err)
 		}
@@ -243,11 +244,11 @@ func TestARemovedMemberIsNotItsOwnSuccessor(t *testing.T) {
 			e.form("a", "b", "c", "d", "e")
 			e.transfer("a")
 			defer e.network.freeze("e")()
-			pass(delay)
+			bubble.PassAndSettle(delay)
 			if err := e.replicas["a"].Remove(t.Context(), "d"); err != nil {
 				t.Fatal(err)
 			}
-			pass(5 * time.Second)
+			bubble.PassAndSettle(5 * time.Second)
 			if !e.replicas["a"].View().NameDenied("d") {
 				t.Errorf("removed after %v: the name is allowed again", delay)
 			}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // The logs are equal, and the slow replica comes first.
@@ -13,7 +15,7 @@ func TestATransferPrefersAFastDisk(t *testing.T) {
 		c := newSlowCluster(t)
 		c.slow("b", 200*time.Millisecond)
 		c.waitApplied(propose(t, c.replicas["a"], register(1)).Index)
-		pass(time.Second)
+		bubble.PassAndSettle(time.Second)
 		if to, err := c.replicas["a"].TransferLeadership(t.Context(), ""); err != nil || to != c.replicas["c"].ReplicaID() {
 			t.Errorf("the leadership went to %q: %v", to, err)
 		}
@@ -27,7 +29,7 @@ func TestATransferPrefersAVoterThatReachesAll(t *testing.T) {
 		e.form("a", "b", "c", "d")
 		e.transfer("a")
 		e.network.separate("b", []string{"c"}, true)
-		pass(30 * time.Second)
+		bubble.PassAndSettle(30 * time.Second)
 		if to, err := e.replicas["a"].TransferLeadership(t.Context(), ""); err != nil || to != e.replicas["d"].ReplicaID() {
 			t.Errorf("the leadership went to %q: %v", to, err)
 		}
@@ -39,11 +41,11 @@ func TestASlowLeaderStaysIfTheOthersAreCutApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t)
 		c.network.separate("b", []string{"c"}, true)
-		pass(30 * time.Second)
+		bubble.PassAndSettle(30 * time.Second)
 		c.slow("a", 300*time.Millisecond)
 		term := c.term("a")
 		defer c.keepWriting("b")()
-		if pass(30 * time.Second); c.term("a") != term {
+		if bubble.PassAndSettle(30 * time.Second); c.term("a") != term {
 			t.Errorf("%d elections", c.term("a")-term)
 		}
 	})

@@ -1,97 +1,54 @@
 package docs_test
 
 import (
-	"go/parser"
-	"go/token"
-	"io/fs"
-	"os"
-	"path"
-	"path/filepath"
+	"os/exec"
 	"regexp"
-	"strconv"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 const module = "github.com/slim-cp/slim-cp/"
 
-// ranks returns the place of each package in the part of a page that lists them, which ends at the next
-// main heading. A place is a row of a table.
-func ranks(t *testing.T, page, head string) map[string]int {
+// layers returns the top folders of the product, in the order of Architecture's table.
+func layers(t *testing.T) (folders []string) {
 	t.Helper()
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
+	_, section, _ := strings.Cut(contentOf(t, "internals/architecture.md"), "\n## The folders\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z]+)` \\|").FindAllStringSubmatch(section, -1) {
+		folders = append(folders, row[1])
 	}
-	_, table, found := strings.Cut(string(text), head)
-	if !found {
-		t.Fatalf("%s has no part %q", page, head)
-	}
-	table, _, _ = strings.Cut(table, "\n## ")
-	rank := map[string]int{}
-	var places []string
-	for line := range strings.Lines(table) {
-		if strings.HasPrefix(line, "|") {
-			places = append(places, strings.Split(line, "|")[1])
-		}
-	}
-	for at, place := range places {
-		for _, match := range regexp.MustCompile("`([a-z/-]+)`").FindAllStringSubmatch(place, -1) {
-			rank[match[1]] = at
-		}
-	}
-	if len(rank) < 10 {
-		t.Fatalf("%s: the part has %d packages", page, len(rank))
-	}
-	return rank
+	return folders
 }
 
-// of returns the place of a package, or of the one that it is in.
-func of(rank map[string]int, name string) (int, bool) {
-	for ; name != "."; name = path.Dir(name) {
-		if at, ok := rank[name]; ok {
-			return at, true
-		}
-	}
-	return 0, false
-}
-
-// Imports point downwards in the lists that say so.
+// A top folder imports only itself and those below it.
 func TestImportsPointDownwards(t *testing.T) {
-	for page, head := range map[string]string{"internals/architecture.md": "## Packages"} {
-		rank := ranks(t, page, head)
-		err := filepath.WalkDir("..", func(file string, entry fs.DirEntry, err error) error {
-			switch {
-			case err != nil:
-				return err
-			case entry.IsDir() && (entry.Name() == "node_modules" || entry.Name() == "dataplane" || entry.Name() == "test"):
-				return fs.SkipDir
-			case entry.IsDir() || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go"):
-				return nil
-			}
-			importer := path.Dir(strings.TrimPrefix(filepath.ToSlash(file), "../"))
-			from, known := of(rank, importer)
-			if !known {
-				return nil
-			}
-			parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
-			if err != nil {
-				return err
-			}
-			for _, spec := range parsed.Imports {
-				imported, err := strconv.Unquote(spec.Path.Value)
-				if err != nil {
-					return err
-				}
-				name, ours := strings.CutPrefix(imported, module)
-				if to, known := of(rank, name); ours && known && to < from {
-					t.Errorf("%s: %s imports %s, which is above it", page, importer, name)
-				}
-			}
-			return nil
-		})
-		if err != nil {
-			t.Fatal(err)
+	// The tests and tools stand above the product, and the embedded pages below it.
+	order := slices.Concat([]string{"deploy", "scripts", "test"}, layers(t), []string{"docs"})
+	place := func(path string) int {
+		top, _, _ := strings.Cut(strings.TrimPrefix(path, module), "/")
+		return slices.Index(order, top)
+	}
+	list := exec.CommandContext(t.Context(), "go", "list", "-f", `{{.ImportPath}} {{join .Imports " "}}`, "../...")
+	checked := 0
+	for line := range strings.Lines(string(must.Value(list.Output()))) {
+		paths := strings.Fields(line)
+		if place(paths[0]) < 0 {
+			t.Errorf("%s is in no folder of Architecture's table", paths[0])
+			continue
 		}
+		for _, imported := range paths[1:] {
+			if !strings.HasPrefix(imported, module) {
+				continue
+			}
+			if checked++; place(imported) < place(paths[0]) {
+				t.Errorf("%s imports %s, which is above it", paths[0], imported)
+			}
+		}
+	}
+	if checked == 0 {
+		t.Error("no import was checked")
 	}
 }

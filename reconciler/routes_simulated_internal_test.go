@@ -40,7 +40,7 @@ func (a *streamAcceptor) OpenControlChannel(stream controlStream) error {
 	return nil
 }
 
-// simulatedNode is a node of package dataplane with its stream.
+// simulatedNode is a node of package simulator with its stream.
 type simulatedNode struct {
 	*simulator.Node
 	t        *testing.T

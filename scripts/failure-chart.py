@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Draws what each failure costs the default fleet, from the table that the drills print.
 
-    make drills DRILLS="-test.run TestDrills -drills.rows held-hubs?" |
+    make drills ARGS="-test.run TestDrills -drills.rows held-hubs?" |
         scripts/failure-chart.py > docs/failures.svg
 """
 

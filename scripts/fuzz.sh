@@ -3,8 +3,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-grep -rlE --include='*_test.go' '^func Fuzz' . | sort | while read -r file; do
-  sed -nE 's/^func (Fuzz[A-Za-z0-9_]+)\(.*/\1/p' "$file" | while read -r target; do
-    go test -run '^$' -fuzz "^$target\$" -fuzztime "${1:-10s}" "$(dirname "$file")"
+go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | while read -r package; do
+  go test -vet=off -list '^Fuzz' "$package" | sed -n '/^Fuzz/p' | while read -r target; do
+    go test -run '^$' -fuzz "^$target\$" -fuzztime "${1:-10s}" "$package"
   done
 done

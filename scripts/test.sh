@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # Runs the tests that need no built binary. Further arguments go to "go test". "make lint" runs vet.
 #
-#   test.sh plain          all but the long ones, once
-#   test.sh short-sample   with -short, the files of tests in which that flag does more than skip
-#   test.sh long           the random searches, and the other tests that take much CPU time
-#   test.sh pairs          those of hub failover, with sites of two pods
+#   test.sh usual          all but the long ones
+#   test.sh long           also the random searches, and the other tests that take much CPU time
 #   test.sh race           all but the heavy ones, with the race detector
 #   test.sh race-sample    the concurrent packages with the race detector, the slow ones by a sample
+#
+# Each test says through package suite in which runs it takes part.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-usage="usage: test.sh plain|short-sample|long|pairs|race|race-sample [FLAGS OF GO TEST]"
+usage="usage: test.sh usual|long|race|race-sample [FLAGS OF GO TEST]"
 mode=${1:?$usage}
 shift
 flags=("$@")
@@ -88,21 +88,22 @@ use_detector() {
   export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
 }
 
-# sample prints a pattern for the first test of each file, since a file has one subject.
+# sample PACKAGE... prints a pattern for about a fifth of the tests. It goes by the length of a name, so
+# that a new test does not change which others are chosen.
 sample() {
-  grep -h -m 1 -oE '^func Test[A-Za-z0-9_]+' "$@" | cut -d ' ' -f 2 | paste -sd '|' -
-}
-
-# calling PATTERN FILE... prints a pattern for the tests that have a matching line.
-calling() {
-  awk -F '[ (]' -v call="$1" '/^func / { name = $2 } $0 ~ call && name ~ /^Test/ { print name }' "${@:2}" | paste -sd '|' -
+  go test "${build_flags[@]}" -vet=off -list '^Test' "$@" | awk '/^Test/ && length % 5 == 0' | paste -sd '|' -
 }
 
 case $mode in
-plain)
+usual)
   read -ra packages <<<"$(with_tests "${slowest[@]}" ./... | without "$long_package")"
   compile "${packages[@]}"
-  SKIP_LONG_TESTS=1 run "${packages[@]}"
+  SUITE=usual run "${packages[@]}"
+  ;;
+long)
+  read -ra packages <<<"$(with_tests "${slowest[@]}" ./...)"
+  compile "${packages[@]}"
+  run "${packages[@]}"
   ;;
 race)
   use_detector
@@ -115,31 +116,16 @@ race)
   run "${packages[@]}" || status=1
   exit $status
   ;;
-short-sample)
-  read -ra files <<<"$(grep -rlE --include='*_test.go' --exclude-dir={bin,venv,node_modules} 'pgregory.net/rapid|testing.Short[(]' . | xargs)"
-  read -ra packages <<<"$(with_tests "${files[@]%/*}")"
-  compile "${packages[@]}"
-  run -short -run "^($(calling '^func' "${files[@]}"))\$" "${packages[@]}"
-  ;;
-long)
-  read -ra files <<<"$(grep -rlF --include='*_test.go' --exclude-dir={bin,venv,node_modules} 'suite.Long(t)' . | xargs)"
-  read -ra packages <<<"$(with_tests "${slowest[@]}" "${files[@]%/*}")"
-  compile "${packages[@]}"
-  run -run "^($(calling 'suite.Long[(]t' "${files[@]}")|$(calling '^func' "$long_package"/*_test.go))\$" "${packages[@]}"
-  ;;
-pairs)
-  run ./test/scenarios -run "^($(calling 'with(EachShape|HeldDownHub)[(]t,' test/scenarios/*_test.go))\$" -pairs
-  ;;
 race-sample)
   use_detector
   # The detector makes these packages take minutes each.
   slow=(./test/scenarios ./reconciler ./cluster ./test/ensemble ./southbound ./northbound ./sidecar/links/pacing ./internal/network/budget)
-  read -ra packages <<<"$(with_tests ./cluster/... ./server/... ./southbound/... ./reconciler/internal/... \
-    ./sidecar/... ./internal/network/admin ./internal/auth/... ./northbound/console ./internal/telemetry/logging ./internal/auth/spire ./northbound/watch | without "${slow[@]}")"
+  read -ra packages <<<"$(with_tests ./cluster/... ./server/... ./southbound/... ./reconciler/internal/... ./sidecar/... \
+    ./internal/{auth,network,sleep,telemetry}/... ./northbound/{console,watch} | without "${slow[@]}")"
   compile "${slow[@]}" "${packages[@]}"
-  files=() status=0
-  for folder in "${slow[@]}"; do files+=("$folder"/*_test.go); done
-  run -run "^($(sample "${files[@]}"))\$" "${slow[@]}" || status=1
+  pattern=$(sample "${slow[@]}")
+  status=0
+  run -run "^($pattern)\$" "${slow[@]}" || status=1
   run "${packages[@]}" || status=1
   exit $status
   ;;

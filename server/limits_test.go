@@ -53,15 +53,7 @@ func serving(t *testing.T, options Options) *Server {
 	return s
 }
 
-func until(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	observer.Eventually(t, what, func(context.Context) error {
-		if !holds() {
-			return os.ErrDeadlineExceeded
-		}
-		return nil
-	})
-}
+var until = observer.Wait.UntilTrue
 
 // dialFor connects as a proxy does for a client.
 func dialFor(t *testing.T, client string, to []*grpcServer) *grpc.ClientConn {

@@ -18,24 +18,21 @@ import (
 	"github.com/slim-cp/slim-cp/sidecar/links"
 	"github.com/slim-cp/slim-cp/southbound/linkkey"
 	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
+func keyOf(group, secret string) *linkkey.Key {
+	return must.Value(linkkey.Derive(group, []byte(secret)))
 }
-
-func keyOf(group, secret string) *linkkey.Key { return must(linkkey.Derive(group, []byte(secret))) }
 
 // newTrust begins with the secret "first".
 func newTrust(t *testing.T, settings links.Settings) (_ *links.Trust, secret *atomic.Pointer[string]) {
 	t.Helper()
 	secret = &atomic.Pointer[string]{}
 	secret.Store(new("first"))
-	return must(links.New(links.Options{
+	return must.Value(links.New(links.Options{
 		Settings: settings, Dir: t.TempDir(), FileMode: 0o600, Logger: hclog.NewNullLogger(),
 		Secret: func(context.Context) (string, error) { return *secret.Load(), nil },
 	})), secret
@@ -52,7 +49,7 @@ func TestSidecarRegistersAgainOnceTheClusterListsItsNewSecret(t *testing.T) {
 		for want, known := range []string{"first", "second"} {
 			list.OwnKeys = append(list.OwnKeys, keyOf("a", known).Public())
 			replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Neighbours: list}))
-			if pass(5 * time.Second); len(r.streams) != want {
+			if bubble.PassAndSettle(5 * time.Second); len(r.streams) != want {
 				t.Fatalf("the list with the %s secret leads to %d new streams, want %d", known, len(r.streams), want)
 			}
 		}
@@ -60,13 +57,13 @@ func TestSidecarRegistersAgainOnceTheClusterListsItsNewSecret(t *testing.T) {
 }
 
 func TestEvictedHubClosesTheLinksThatItHasAccepted(t *testing.T) {
-	listener := must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: process.FreePort(t)}))
+	listener := must.Value(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: process.FreePort(t)}))
 	defer listener.Close()
 	settings := links.Settings{MTLS: true, Listen: process.Loopback(process.FreePort(t)), NodeListener: listener.Addr().String()}
 	trust, _ := newTrust(t, settings)
 	key, roots := keyOf("a", "first"), x509.NewCertPool()
-	roots.AddCert(must(x509.ParseCertificate(must(key.Anchor(keyOf("hub", "first").Public(), []string{"hub"})))))
-	security := &tls.Config{ServerName: "hub", RootCAs: roots, Certificates: []tls.Certificate{must(key.Certificate(""))}}
+	roots.AddCert(must.Value(x509.ParseCertificate(must.Value(key.Anchor(keyOf("hub", "first").Public(), []string{"hub"})))))
+	security := &tls.Config{ServerName: "hub", RootCAs: roots, Certificates: []tls.Certificate{must.Value(key.Certificate(""))}}
 
 	withLinks(t, trust, func(t *testing.T, r *rig) {
 		details := []*controllerpb.ConnectionDetails{
@@ -80,13 +77,13 @@ func TestEvictedHubClosesTheLinksThatItHasAccepted(t *testing.T) {
 		// the deadlines of sockets bound a wait.
 		neighbour := &slimcppb.Neighbour{Group: "a", Keys: [][]byte{key.Public()}}
 		trust.SetNeighbours(&slimcppb.NeighbourList{Neighbours: []*slimcppb.Neighbour{neighbour}})
-		link := tls.Client(must(net.Dial("tcp", settings.Listen)), security)
+		link := tls.Client(must.Value(net.Dial("tcp", settings.Listen)), security)
 		defer link.Close()
 		deadline := time.Now().Add(10 * time.Second)
 		if err := errors.Join(link.SetDeadline(deadline), listener.SetDeadline(deadline), link.Handshake()); err != nil {
 			t.Fatal(err)
 		}
-		atNode := must(listener.Accept())
+		atNode := must.Value(listener.Accept())
 		defer atNode.Close()
 
 		if err := replica.write(note.NewAckMessage(&slimcppb.SidecarNote{Evicted: true})); err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/sidecar"
 	"github.com/slim-cp/slim-cp/sidecar/links"
 	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // The tests of this file speak for the node and for the replica, in fake time.
@@ -78,11 +79,6 @@ func within[T any](t *testing.T, from <-chan T) (value T) {
 		t.Fatalf("no %T has come", value)
 	}
 	return value
-}
-
-func pass(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
 }
 
 func withRig(t *testing.T, play func(*testing.T, *rig)) {
@@ -210,7 +206,7 @@ func TestSilentReplicaIsLeft(t *testing.T) {
 		endsAfter(replica, 15*time.Second)
 		replica, _ = r.accept()
 		attach(replica, node)
-		pass(50 * time.Second)
+		bubble.PassAndSettle(50 * time.Second)
 		replica.send(&message{Payload: &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{}}})
 		endsAfter(replica, time.Minute)
 	})
@@ -235,7 +231,7 @@ func TestSidecarRegistersAgainOnceItHasTheSecretThatTheTermsName(t *testing.T) {
 		attach(replica, node)
 		for want, secret := range []string{"third", "second"} {
 			replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Terms: &slimcppb.HoldTerms{NewSecret: secret}}))
-			if pass(5 * time.Second); len(r.streams) != want {
+			if bubble.PassAndSettle(5 * time.Second); len(r.streams) != want {
 				t.Fatalf("the terms with the %s secret lead to %d new streams, want %d", secret, len(r.streams), want)
 			}
 		}
@@ -272,7 +268,7 @@ func TestSecondNodeWaitsForTheEndOfTheFirst(t *testing.T) {
 		replica, _ := r.accept()
 		attach(replica, first)
 		r.connect(&controllerpb.RegisterNodeRequest{NodeId: "second"})
-		if pass(30 * time.Second); len(r.streams) > 0 || !r.Status().Attached {
+		if bubble.PassAndSettle(30 * time.Second); len(r.streams) > 0 || !r.Status().Attached {
 			t.Fatalf("there are %d further streams, and the sidecar is %+v", len(r.streams), r.Status())
 		}
 		kill()
@@ -291,7 +287,7 @@ func TestFrozenNodeIsReportedAsGone(t *testing.T) {
 		if began, m := time.Now(), replica.next(); !note.Of(m.GetAck()).GetNodeGone() || time.Since(began) > 15*time.Second {
 			t.Errorf("after %v the replica is told %v", time.Since(began), m)
 		}
-		if pass(5 * time.Second); r.Status().NodesEnded != 1 {
+		if bubble.PassAndSettle(5 * time.Second); r.Status().NodesEnded != 1 {
 			t.Errorf("the status is %+v", r.Status())
 		}
 	})
@@ -356,7 +352,7 @@ func TestCommandsWaitWhileTheNodeWithdrawsTheNamesOfALink(t *testing.T) {
 		// Other notices do not prolong a run, and a command waits even if it sets no route.
 		deletion := &message{Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{RoutesToDelete: foreign}}}
 		notify(&controllerpb.ConfigurationCommand{RoutesToDelete: foreign})
-		pass(60 * time.Millisecond)
+		bubble.PassAndSettle(60 * time.Millisecond)
 		notify(&controllerpb.ConfigurationCommand{RoutesToSet: own})
 		expectDelay("a deletion after an announcement", deletion, 40*time.Millisecond)
 	})

@@ -12,6 +12,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
 	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 var (
@@ -56,7 +57,7 @@ func TestSumsFollowASignOfLifeEachSecond(t *testing.T) {
 	withAttached(t, func(t *testing.T, replica, node *end) {
 		askRoutes(replica, node, "list", withDigest)
 		for i := 1; i <= 50; i++ {
-			pass(100 * time.Millisecond)
+			bubble.PassAndSettle(100 * time.Millisecond)
 			node.send(routeChunk("list", i == 50))
 		}
 		var chunk *controllerpb.RouteListResponse

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // Each moment at which something is proposed costs a log entry.
@@ -16,9 +18,9 @@ func TestManyRegistrationsShareLogEntries(t *testing.T) {
 			n.ack()
 			sent[fmt.Sprint("a/n", i)] = time.Now()
 			n.send(registerMessage(request("a", fmt.Sprint("n", i))))
-			pass(interval)
+			bubble.Pass(interval)
 		}
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		moments, prompt := map[time.Time]bool{}, 0
 		for id, at := range sent {
 			node, ok := r.replica.store.View().Node(id)

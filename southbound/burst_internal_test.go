@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // While the reader is held up the node drops what it cannot queue: that is no
@@ -16,16 +18,16 @@ func TestBurstThatIsHeldUp(t *testing.T) {
 		b := &burstDetector{onBurst: func() { told.Add(1) }}
 		for range burstMessages + 1 {
 			b.beginMessage()
-			pass(10 * burstQuiet)
+			bubble.Pass(10 * burstQuiet)
 			b.endMessage()
 		}
 		b.beginMessage()
-		pass(10 * burstQuiet)
+		bubble.Pass(10 * burstQuiet)
 		if told.Load() != 0 {
 			t.Error("told before it was over")
 		}
 		b.endMessage()
-		pass(burstQuiet)
+		bubble.Pass(burstQuiet)
 		synctest.Wait()
 		if told.Load() != 1 {
 			t.Errorf("told %d times", told.Load())
@@ -72,7 +74,7 @@ func TestBurstsOfANodeWithChurn(t *testing.T) {
 			b := &burstDetector{onBurst: func() { told.Add(1) }}
 			hear(b, test.atOnce, 0)
 			hear(b, int(test.time/test.gap), test.gap)
-			pass(test.pause)
+			bubble.Pass(test.pause)
 			synctest.Wait()
 			if told.Load() != test.want {
 				t.Errorf("%s: told %d times, want %d", what, told.Load(), test.want)
@@ -99,7 +101,7 @@ func TestBurstsAmidChurnAreToldOnceAMinute(t *testing.T) {
 		hear(b, 400, 100*time.Millisecond)
 		wantTold("a minute after the first", 2)
 		hear(b, 80, 0)
-		pass(burstQuiet)
+		bubble.Pass(burstQuiet)
 		wantTold("after a burst and a pause", 3)
 	})
 }
@@ -121,7 +123,7 @@ func hear(b *burstDetector, messages int, gap time.Duration) {
 	for range messages {
 		b.beginMessage()
 		b.endMessage()
-		pass(gap)
+		bubble.Pass(gap)
 	}
 }
 
@@ -131,7 +133,7 @@ func TestALaterBurstIsNotTakenForALongOne(t *testing.T) {
 		b := &burstDetector{onBurst: func() { told.Add(1) }}
 		for range 2 {
 			hear(b, burstMessages+1, 0)
-			pass(2 * burstReportInterval)
+			bubble.Pass(2 * burstReportInterval)
 		}
 		if told.Load() != 2 {
 			t.Errorf("two bursts are told %d times", told.Load())
@@ -153,9 +155,9 @@ func TestBurstIsKeptUntilAListHasHadTimeToBeCommitted(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b, ignore := &burstDetector{}, func(Answer) {}
 			b.requireRouteListCheck()
-			pass(time.Second)
+			bubble.Pass(time.Second)
 			b.observeCallAnswer(Call{Brief: true, ListRoutes: true}, ignore)(test.list)
-			pass(test.age)
+			bubble.Pass(test.age)
 			b.observeCallAnswer(Call{Brief: true}, ignore)(Answer{})
 			if b.needsRouteListCheck.Load() != test.kept {
 				t.Errorf("%s: the burst is kept: %v", what, !test.kept)

@@ -10,6 +10,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // bursts has the service tell of bursts.
@@ -37,14 +38,14 @@ func TestBurstIsToldWhenItIsOver(t *testing.T) {
 		n := r.join("a", "n")
 		for _, text := range names("n", 0, 65) {
 			n.announce(text)
-			pass(10 * time.Millisecond)
+			bubble.Pass(10 * time.Millisecond)
 		}
-		pass(980 * time.Millisecond)
+		bubble.Pass(980 * time.Millisecond)
 		none(t, told)
 		n.withdraw("n000000") // it goes on
-		pass(900 * time.Millisecond)
+		bubble.Pass(900 * time.Millisecond)
 		none(t, told)
-		pass(100 * time.Millisecond)
+		bubble.Pass(100 * time.Millisecond)
 		synctest.Wait()
 		select {
 		case burst := <-told:
@@ -58,7 +59,7 @@ func TestBurstIsToldWhenItIsOver(t *testing.T) {
 			t.Error("not told")
 		}
 		n.announce("x") // on its own
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		none(t, told)
 	})
 }
@@ -74,7 +75,7 @@ func TestNoBurst(t *testing.T) {
 		"with pauses": func(_ *rig, n *node) {
 			for i, text := range names("n", 0, 180) {
 				if n.announce(text); i%60 == 59 {
-					pass(time.Second)
+					bubble.Pass(time.Second)
 				}
 			}
 		},
@@ -100,7 +101,7 @@ func TestNoBurst(t *testing.T) {
 				told := r.bursts()
 				n := r.join("a", "n")
 				speak(r, n)
-				pass(time.Minute)
+				bubble.Pass(time.Minute)
 				none(t, told)
 			})
 		})
@@ -138,17 +139,17 @@ func TestAnnouncementDuringAnAuditIsProposed(t *testing.T) {
 		n.send(routeList(asked, true))
 		<-answers
 		expect("list is there", 1)
-		pass(5*time.Second - time.Millisecond)
+		bubble.Pass(5*time.Second - time.Millisecond)
 		expect("a moment ago", 1)
-		pass(time.Millisecond)
+		bubble.Pass(time.Millisecond)
 		expect("long ago", 0)
 
 		answers = r.call(call)
 		n.next()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		expect("list did not come", 1)
 		<-answers
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		expect("list did not come long ago", 0)
 	})
 }
@@ -167,7 +168,7 @@ func TestAnIgnoredWithdrawalCountsAsABurst(t *testing.T) {
 		n.announce("x")
 		n.withdraw("x")
 		n.answer(first)
-		if pass(2 * time.Second); len(told) != 1 {
+		if bubble.Pass(2 * time.Second); len(told) != 1 {
 			t.Errorf("told of %d bursts", len(told))
 		}
 	})
@@ -182,19 +183,19 @@ func TestASlowListIsNoPause(t *testing.T) {
 		for _, text := range names("first", 0, 65) {
 			n.announce(text)
 		}
-		if pass(2 * time.Second); len(told) != 1 {
+		if bubble.Pass(2 * time.Second); len(told) != 1 {
 			t.Fatal("the first burst waits for a list that it has not caused")
 		}
 		<-told
 		for _, text := range names("n", 0, 65) {
 			n.announce(text)
 		}
-		pass(4900 * time.Millisecond)
+		bubble.Pass(4900 * time.Millisecond)
 		n.send(routeList(asked, true))
 		<-answers
-		pass(900 * time.Millisecond)
+		bubble.Pass(900 * time.Millisecond)
 		none(t, told)
-		if pass(2 * time.Second); len(told) != 1 {
+		if bubble.Pass(2 * time.Second); len(told) != 1 {
 			t.Errorf("after a real pause, told of %d bursts", len(told))
 		}
 	})

@@ -14,6 +14,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func call(nodeID string, session fsm.SessionName, command *controllerpb.ConfigurationCommand) southbound.Call {
@@ -212,7 +213,7 @@ func TestSessionIsLostUntilCommitted(t *testing.T) {
 		session := r.session("a/n")
 		r.replica.setLeader(false)
 		n.hangUp()
-		pass(time.Hour)
+		bubble.Pass(time.Hour)
 		r.replica.setLeader(true)
 		eventually(t, "the loss is committed", func() bool {
 			_, ok := r.replica.store.View().SessionNode(session)
@@ -241,7 +242,7 @@ func TestSessionIsDeniedOnceItsEndIsCommitted(t *testing.T) {
 			if err := asked(); !errors.Is(err, southbound.ErrNoSession) || errors.Is(err, southbound.ErrSessionDenied) {
 				t.Errorf("while %s: %v", what, err)
 			}
-			pass(2 * time.Second)
+			bubble.Pass(2 * time.Second)
 		}
 		resume()
 		eventually(t, "the session ends", func() bool {
@@ -336,7 +337,7 @@ func TestSessionLostBehindItsRegistration(t *testing.T) {
 		r.replica.mu.Lock()
 		r.replica.registered = func(name *slimcppb.SessionName) {
 			r.replica.as(t, lose(fsm.SessionName{ReplicaID: name.GetReplicaId(), BootID: name.GetBootId(), Counter: name.GetCounter()}))
-			pass(time.Millisecond) // whoever follows the state has heard of it
+			bubble.Pass(time.Millisecond) // whoever follows the state has heard of it
 		}
 		r.replica.mu.Unlock()
 		r.join("a", "n")
@@ -370,7 +371,7 @@ func TestLeavingNodeGetsNoNewSession(t *testing.T) {
 			DeregisterNode: &slimcppb.DeregisterNode{Session: old.Proto()},
 		}})
 		r.replica.as(t, lose(old))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if count := len(accepted(r.replica, (*slimcppb.Command).GetRegisterNode)); count != 1 {
 			t.Errorf("%d registrations", count)
 		}

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // Everything that is tried until it succeeds ends with the service, also when no
@@ -22,6 +24,6 @@ func TestNothingIsTriedAfterTheService(t *testing.T) {
 		speaking.announce("x") // and so does what this one says
 		r.ask(proven("a", "provisional", fresh("provisional")))
 		r.ask(proven("a", "quarantined", "no token"))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 	})
 }

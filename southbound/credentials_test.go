@@ -16,6 +16,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 const (
@@ -205,7 +206,7 @@ func TestNewSessionOfAStreamIsNotVerifiedAgain(t *testing.T) {
 		n, _ := r.ask(proven("a", "n", token(t, secretOfA, "a", "n", 0)))
 		n.answer(n.next())
 		lost := r.session("a/n")
-		pass(2 * time.Hour)
+		bubble.Pass(2 * time.Hour)
 		r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_SessionLost{
 			SessionLost: &slimcppb.SessionLost{Session: lost.Proto(), Reason: slimcppb.LossReason_LOSS_REASON_UNREACHABLE},
 		}})
@@ -234,7 +235,7 @@ func TestLostSessionDoesNotUseUpTheToken(t *testing.T) {
 				synctest.Wait()
 				r.replica.setLeader(true)
 				for len(r.registrations()) == 0 { // it is tried again 25 ms later at the earliest
-					pass(time.Millisecond)
+					bubble.Pass(time.Millisecond)
 					synctest.Wait()
 				}
 				lost := r.session("a/n")

@@ -12,6 +12,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // linkTo returns the id of the link between group a and another group.
@@ -77,7 +78,7 @@ func TestFirstCommandDialsProvenLinksFirst(t *testing.T) {
 			t.Errorf("the last link is %s", last)
 		}
 
-		pass(2 * time.Hour)
+		bubble.Pass(2 * time.Hour)
 		r.join("late", "n", external("late:1")).claim(r.linkTo("late"))
 		synctest.Wait()
 		if ids := firstDials(2); len(ids) != 2 || ids[0] != r.linkTo("late") {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // Time pays what a node has proposed, so that one that has flapped is not slowed for
@@ -22,9 +24,9 @@ func TestTimePaysForFlapping(t *testing.T) {
 		wait("within the allowance", 0)
 		f.charge(4 * flapBytesPerSecond)
 		wait("beyond it", 4*time.Second)
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		wait("3 s later", time.Second)
-		pass(time.Hour)
+		bubble.Pass(time.Hour)
 		f.charge(flapBurstBytes)
 		wait("an hour later", 0)
 		f.charge(2*flapBurstBytes + flapBytesPerSecond)
@@ -57,7 +59,7 @@ func TestFlappingNodesAreBounded(t *testing.T) {
 		if f.acquire("staying") != staying {
 			t.Error("a node with a stream is forgotten")
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		f.release("staying")
 		f.release("staying")
 		if _, ok := f.nodes["staying"]; ok {

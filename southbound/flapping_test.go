@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -27,12 +28,12 @@ func TestFlappingNodeIsSlowed(t *testing.T) {
 		began := time.Now()
 		for range 60 { // 25 MB
 			n.announce(flapping...)
-			pass(50 * time.Millisecond)
+			bubble.Pass(50 * time.Millisecond)
 			n.withdraw(flapping...)
-			pass(50 * time.Millisecond)
+			bubble.Pass(50 * time.Millisecond)
 		}
 		other.announce("y")
-		pass(100 * time.Millisecond)
+		bubble.Pass(100 * time.Millisecond)
 		if r.announced("a/other") != "y" {
 			t.Error("another node has to wait")
 		}
@@ -65,7 +66,7 @@ func TestNodeWhoseNamesComeBackIsSlowed(t *testing.T) {
 			n.announce(flapping...)
 			synctest.Wait()
 			resume()
-			pass(50 * time.Millisecond)
+			bubble.Pass(50 * time.Millisecond)
 		}
 		if r.service.Stats().Slowed == 0 {
 			t.Error("nobody is counted as slowed")
@@ -89,9 +90,9 @@ func TestFinalFlushOfAFlappingNodeCount(t *testing.T) {
 				t.Fatal("nobody is slowed")
 			}
 			n.announce(flapping...)
-			pass(50 * time.Millisecond)
+			bubble.Pass(50 * time.Millisecond)
 			n.withdraw(flapping...)
-			pass(50 * time.Millisecond)
+			bubble.Pass(50 * time.Millisecond)
 		}
 		n.announce("last")
 		synctest.Wait()
@@ -99,7 +100,7 @@ func TestFinalFlushOfAFlappingNodeCount(t *testing.T) {
 			t.Fatal("the node is not slowed any more")
 		}
 		n.hangUp()
-		pass(100 * time.Millisecond)
+		bubble.Pass(100 * time.Millisecond)
 		if got := r.announced("a/n"); got != "last" {
 			t.Errorf("the state has %d bytes of names", len(got))
 		}
@@ -118,7 +119,7 @@ func TestNodeWithManyNamesIsNotSlowed(t *testing.T) {
 		for from := 0; from < 5000; from += 1000 {
 			n.withdraw(names(long, from, from+1000)...)
 		}
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if left := r.announced("a/n"); left != "" || r.service.Stats().Slowed != 0 {
 			t.Errorf("%d bytes of names are left, slowed %d times", len(left), r.service.Stats().Slowed)
 		}
@@ -136,12 +137,12 @@ func TestFlappingNodeThatReconnectsIsSlowed(t *testing.T) {
 			n := r.join("a", "n")
 			for range 30 { // 6 MB
 				n.announce(flapping...)
-				pass(50 * time.Millisecond)
+				bubble.Pass(50 * time.Millisecond)
 				n.withdraw(flapping...)
-				pass(50 * time.Millisecond)
+				bubble.Pass(50 * time.Millisecond)
 			}
 			n.hangUp()
-			pass(100 * time.Millisecond)
+			bubble.Pass(100 * time.Millisecond)
 		}
 		sum := 0
 		for _, command := range accepted(r.replica, (*slimcppb.Command).GetAnnounce) {

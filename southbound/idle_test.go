@@ -5,6 +5,7 @@ import (
 	"time"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // isEmptyCommand reports whether a message is a command that changes nothing.
@@ -91,7 +92,7 @@ func TestBusyStreamCarriesNothingMore(t *testing.T) {
 		n.answer(first)
 		session := r.session("a/n")
 		for range 20 {
-			pass(20 * time.Second)
+			bubble.Pass(20 * time.Second)
 			answers := r.call(call("a/n", session, &controllerpb.ConfigurationCommand{}))
 			message := n.next()
 			if message.GetAck() != nil {
@@ -119,7 +120,7 @@ func TestIdleStreamsAreServedTogether(t *testing.T) {
 				}
 				arrivals <- time.Now()
 			}()
-			pass(90 * time.Millisecond)
+			bubble.Pass(90 * time.Millisecond)
 		}
 		times := map[int64]bool{}
 		for range nodes {
@@ -133,7 +134,7 @@ func TestIdleStreamsAreServedTogether(t *testing.T) {
 
 func TestIdleNodeThatJoinedBetweenTwoStepsIsAskedInTime(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 		n := r.join("a", "n")
 		joined := time.Now()
 		n.next() // the empty message

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // blackHole is a connection over which nothing arrives any more once it is cut, and
@@ -41,14 +43,14 @@ func TestHalfOpenStreamIsNoticed(t *testing.T) {
 		r.join("a", "1")
 		r.wrap = nil
 		r.join("a", "2")
-		pass(3*time.Minute + time.Second) // they live, and have just been pinged
+		bubble.Pass(3*time.Minute + time.Second) // they live, and have just been pinged
 		for _, id := range []string{"a/1", "a/2"} {
 			if node, _ := r.replica.store.View().Node(id); !node.Connected() {
 				t.Fatalf("%s lost its session without a cause", id)
 			}
 		}
 		cut.Store(true)
-		pass(40 * time.Second)
+		bubble.Pass(40 * time.Second)
 		if node, _ := r.replica.store.View().Node("a/1"); node.Connected() {
 			t.Error("the session of the one that is gone is still there")
 		}
@@ -110,7 +112,7 @@ func TestPingsOfNodesAreWelcome(t *testing.T) {
 			if _, err := conn.Write(frame(framePing, 0, "12345678")); err != nil {
 				break
 			}
-			pass(time.Second)
+			bubble.Pass(time.Second)
 		}
 		if answers := <-answered; answers != pings {
 			t.Errorf("%d of %d pings were answered", answers, pings)

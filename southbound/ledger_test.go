@@ -8,6 +8,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // The tests of this file are about a sidecar that moves to this replica with its ledger (protocol H11).
@@ -32,7 +33,7 @@ func TestAnOutdatedSumOfNamesHasTheListRead(t *testing.T) {
 				}}})
 			}
 			resume()
-			if pass(time.Second); len(told) != want {
+			if bubble.Pass(time.Second); len(told) != want {
 				t.Errorf("outdated: %t, the leader is asked for %d lists", outdated, len(told))
 			}
 		})
@@ -46,7 +47,7 @@ func TestAWithdrawalAfterAMoveIsUnverifiedOnlyIfTheNameWasAnnouncedAgain(t *test
 		n := r.behindSidecar("a", movedWithLedger)
 		for i, command := range []*controllerpb.ConfigurationCommand{{RoutesToSet: routes("twice")}, {RoutesToDelete: routes("once", "twice")}} {
 			n.say(note.Attach(command, &slimcppb.SidecarNote{Notice: &slimcppb.Notice{Number: uint64(i + 1), Resumed: true}}))
-			pass(time.Second)
+			bubble.Pass(time.Second)
 		}
 		for text, want := range map[string]bool{"once": false, "twice": true} {
 			if _, kept := r.replica.store.View().NameRecord(name(text)); kept != want {

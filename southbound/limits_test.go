@@ -15,6 +15,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
@@ -221,7 +222,7 @@ func TestChurnAtALimitDoesNotCauseAListEachSecond(t *testing.T) {
 			n.announce("fits", "is-kept-out")
 			synctest.Wait()
 			n.withdraw("fits")
-			pass(1501 * time.Millisecond)
+			bubble.Pass(1501 * time.Millisecond)
 		}
 		for range 80 {
 			overflow()
@@ -229,13 +230,13 @@ func TestChurnAtALimitDoesNotCauseAListEachSecond(t *testing.T) {
 		if len(told) < 7 || len(told) > 9 {
 			t.Errorf("the leader was told %d times in two minutes", len(told))
 		}
-		pass(2 * time.Minute)
+		bubble.Pass(2 * time.Minute)
 		for range 3 {
 			before := len(told)
 			if overflow(); len(told) != before+1 {
 				t.Error("the leader is not told at once of a rare overflow")
 			}
-			pass(10 * time.Second)
+			bubble.Pass(10 * time.Second)
 		}
 	})
 }

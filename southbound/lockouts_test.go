@@ -14,6 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func (r *rig) lockouts() fsm.Lockouts { return r.replica.store.View().Lockouts(time.Now()) }
@@ -28,15 +29,15 @@ func TestOldSecretIsValidUntilItsEnd(t *testing.T) {
 			_, success := r.ask(proven("a", id, token(t, secret, "a", id, 0)))
 			return success
 		}
-		pass(59 * time.Minute)
+		bubble.Pass(59 * time.Minute)
 		if !admits("old", secretOfA) || !admits("new", secretOfB) || admits("wrong", secretOfA+secretOfB) {
 			t.Error("not just the two secrets are valid")
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if admits("late", secretOfA) || !admits("newer", secretOfB) {
 			t.Error("not just the new secret is valid")
 		}
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if reason := r.lockouts().Of("a/late", "").GetReason(); !strings.Contains(reason, "the old one, which has ended") {
 			t.Errorf("the reason is %q", reason)
 		}
@@ -49,7 +50,7 @@ func TestNodeThatWaitsForALimitIsALockoutUntilItRegisters(t *testing.T) {
 		r.join("a", "1")
 		waiting, answered := r.asks("b", "1")
 		answered()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if lockout := r.lockouts().Of("b/1", ""); !lockout.GetHeldBack() || lockout.GetReason() != "limits.groups is reached" {
 			t.Errorf("the lockout is %v", lockout)
 		}
@@ -73,7 +74,7 @@ func TestRefusalsCostFewWrites(t *testing.T) {
 		}
 		for range 100 { // as a sidecar does
 			r.ask(proven("a", "n", "wrong"))
-			pass(3 * time.Second)
+			bubble.Pass(3 * time.Second)
 		}
 		if written() != 1 {
 			t.Errorf("one node's refusals were written %d times", written())
@@ -81,7 +82,7 @@ func TestRefusalsCostFewWrites(t *testing.T) {
 		for i := range 500 {
 			r.ask(proven("a", fmt.Sprint(i), "wrong"))
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if n := written(); n < 200 || n > 250 {
 			t.Errorf("%d of 500 refusals at once were written", n)
 		}
@@ -96,7 +97,7 @@ func TestNodeThatFailsItsLoginIsALockoutWithoutAnID(t *testing.T) {
 			go func() { _ = server.Serve(conns) }()
 			defer server.Stop()
 			(&rig{t: t, conns: conns}).open(true)
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			if all := r.lockouts(); len(all) != 1 || all[0].GetAddress() == "" || all[0].GetHeldBack() != heldBack || !strings.Contains(all[0].GetReason(), reason.Error()) {
 				t.Errorf("the lockouts are %v", all)
 			} else if strings.Count(all[0].GetReason(), "login refused") > 1 {
@@ -111,7 +112,7 @@ func TestNodeThatIsRefusedForDaysStaysALockout(t *testing.T) {
 		r.require(map[string]string{"a": secretOfA})
 		for range 2 {
 			r.ask(proven("a", "n", "wrong"))
-			pass(13 * time.Hour)
+			bubble.Pass(13 * time.Hour)
 		}
 		if r.lockouts().Of("a/n", "") == nil {
 			t.Error("the lockout has ended a day after the first refusal")
@@ -123,12 +124,12 @@ func TestLockoutOutlastsAnElection(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.require(map[string]string{"a": secretOfA})
 		r.ask(proven("a", "first", "wrong"))
-		pass(time.Millisecond)
+		bubble.Pass(time.Millisecond)
 		r.ask(proven("a", "second", "wrong")) // It waits for the pause after the first.
 		r.replica.setLeader(false)
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		r.replica.setLeader(true)
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		if all := r.lockouts(); len(all) != 2 {
 			t.Errorf("the lockouts are %v", all)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/auth"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // absent judges nobody until it is back.
@@ -33,7 +34,7 @@ func TestNodeWaitsUntilItCanBeVerified(t *testing.T) {
 			n := r.open(true)
 			n.ack()
 			n.registered(n.send(registerMessage(request("a", "n"))))
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			n.silent()
 			judge.back.Store(true)
 			if code := n.end(); code != codes.Unavailable {

@@ -14,6 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // The end of a session is proposed until it is committed, by a bounded number of
@@ -33,7 +34,7 @@ func TestLostSessionsAreEndedOnce(t *testing.T) {
 			tries[counter]++
 			try := tries[counter]
 			mu.Unlock()
-			pass(time.Millisecond)
+			bubble.Pass(time.Millisecond)
 			mu.Lock()
 			defer mu.Unlock()
 			under--
@@ -108,7 +109,7 @@ func TestLostSessionsEndWithTheirContext(t *testing.T) {
 		for i := range uint64(1000) {
 			lost.Add(fsm.SessionName{ReplicaID: "r", BootID: "b", Counter: i + 1}, slimcppb.LossReason_LOSS_REASON_ENDED)
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		cancel()
 		begun := time.Now()
 		lost.Wait()

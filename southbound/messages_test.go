@@ -18,6 +18,7 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestMalformedEntriesAreSkipped(t *testing.T) {
@@ -377,7 +378,7 @@ func TestReaderWaitsWhileTooMuchIsPending(t *testing.T) {
 				n.announce(names("n", from, from+1000)...)
 			}
 		}()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if stats := r.service.Stats(); stats.Backpressure == 0 {
 			t.Error("the reader did not wait")
 		}
@@ -480,7 +481,7 @@ func TestFinalFlushThatWaitForTheLogCount(t *testing.T) {
 		n.withdraw("x") // waits behind it
 		synctest.Wait()
 		n.hangUp()
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 		resume()
 		eventually(t, "the session ends", func() bool {
 			return len(accepted(r.replica, (*slimcppb.Command).GetSessionLost)) == 1

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // peers are the other replicas as this one sees them: none of them is its leader.
@@ -93,13 +94,13 @@ func TestStreamsEndWhereTheLeaderCannotReachThem(t *testing.T) {
 			besides(t, c.peers, c.spread, func(t *testing.T, r *rig) {
 				const count = 20
 				r.joinMany(count)
-				pass(9900 * time.Millisecond)
+				bubble.Pass(9900 * time.Millisecond)
 				if streams := r.service.Stats().Streams; streams != count {
 					t.Errorf("%d of %d streams are open before the time", streams, count)
 				}
-				pass(6 * time.Second)
+				bubble.Pass(6 * time.Second)
 				some := r.service.Stats().Streams
-				pass(6 * time.Second)
+				bubble.Pass(6 * time.Second)
 				switch streams := r.service.Stats().Streams; {
 				case c.kept && streams != count:
 					t.Errorf("%d of %d streams are open", streams, count)
@@ -117,11 +118,11 @@ func TestStreamsStayWhenThereIsALeaderAgain(t *testing.T) {
 	besides(t, p, 10*time.Second, func(t *testing.T, r *rig) {
 		const count = 20
 		r.joinMany(count)
-		pass(15 * time.Second)
+		bubble.Pass(15 * time.Second)
 		p.setKnown(true)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		left := r.service.Stats().Streams
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if streams := r.service.Stats().Streams; streams != left || left == 0 || left == count {
 			t.Errorf("of %d streams %d were open when a leader was known, and then %d", count, left, streams)
 		}
@@ -137,11 +138,11 @@ func TestStreamsStayWhileAPartitionHeals(t *testing.T) {
 		for _, length := range []time.Duration{30 * time.Second, 9500 * time.Millisecond, 6 * time.Second} {
 			p.setKnown(false)
 			p.setElsewhere(false)
-			pass(length)
+			bubble.Pass(length)
 			p.setElsewhere(true)
-			pass(5 * time.Second)
+			bubble.Pass(5 * time.Second)
 			p.setKnown(true)
-			pass(time.Second)
+			bubble.Pass(time.Second)
 			if streams := r.service.Stats().Streams; streams != count {
 				t.Fatalf("%d of %d streams are open after a partition of %v", streams, count, length)
 			}
@@ -155,9 +156,9 @@ func TestStreamsStayWhenAPartitionHealsOnlyForMoments(t *testing.T) {
 		const count = 20
 		r.joinMany(count)
 		for range 2 {
-			pass(30 * time.Second)
+			bubble.Pass(30 * time.Second)
 			p.setElsewhere(true)
-			pass(3 * time.Second)
+			bubble.Pass(3 * time.Second)
 			p.setElsewhere(false)
 		}
 		if streams := r.service.Stats().Streams; streams != count {
@@ -171,10 +172,10 @@ func TestStreamsEndWhenAPartitionHealsOnlyInPart(t *testing.T) {
 	p := &peers{}
 	besides(t, p, time.Second, func(t *testing.T, r *rig) {
 		r.joinMany(20)
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		for turn := range 5 {
 			p.setElsewhere(turn%2 == 0)
-			pass(3 * time.Second)
+			bubble.Pass(3 * time.Second)
 		}
 		if streams := r.service.Stats().Streams; streams != 0 {
 			t.Errorf("%d streams are open", streams)
@@ -190,9 +191,9 @@ func TestStreamsEndWhenTheAnswersAreASpreadApart(t *testing.T) {
 		r.joinMany(20)
 		for range 3 {
 			p.setElsewhere(true)
-			pass(2 * time.Second)
+			bubble.Pass(2 * time.Second)
 			p.setElsewhere(false)
-			pass(spread + 2*time.Second)
+			bubble.Pass(spread + 2*time.Second)
 		}
 		if streams := r.service.Stats().Streams; streams != 0 {
 			t.Errorf("%d streams are open", streams)
@@ -212,7 +213,7 @@ func TestStreamsStayWhenTheLeaderReturnsDuringTheQuestion(t *testing.T) {
 	besides(t, p, 100*time.Millisecond, func(t *testing.T, r *rig) {
 		const count = 20
 		r.joinMany(count)
-		pass(15 * time.Second)
+		bubble.Pass(15 * time.Second)
 		if streams := r.service.Stats().Streams; streams != count {
 			t.Errorf("%d of %d streams are open", streams, count)
 		}
@@ -222,12 +223,12 @@ func TestStreamsStayWhenTheLeaderReturnsDuringTheQuestion(t *testing.T) {
 // A node that has not been answered would be lost for good: its stream does not end.
 func TestRegisteringNodeIsNotSentElsewhere(t *testing.T) {
 	besides(t, &peers{elsewhere: true}, time.Second, func(t *testing.T, r *rig) {
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		r.replica.stall()
 		n := r.open(true)
 		n.ack()
 		request := n.send(registerMessage(request("a", "n")))
-		pass(1900 * time.Millisecond)
+		bubble.Pass(1900 * time.Millisecond)
 		n.silent()
 		n.registered(request)
 	})
@@ -239,11 +240,11 @@ func TestASightingAtTheStartOfAPartitionEndsNoStreamWhenItHeals(t *testing.T) {
 	besides(t, p, 10*time.Second, func(t *testing.T, r *rig) {
 		const count = 20
 		r.joinMany(count)
-		pass(1500 * time.Millisecond)
+		bubble.Pass(1500 * time.Millisecond)
 		p.setElsewhere(false)
-		pass(14 * time.Second)
+		bubble.Pass(14 * time.Second)
 		p.setElsewhere(true)
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		p.setKnown(true)
 		if streams := r.service.Stats().Streams; streams != count {
 			t.Errorf("%d of %d streams are open", streams, count)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // A registration is read while nobody has to prove anything, and applied when
@@ -128,7 +129,7 @@ func TestTokenThatIsVerifiedLateHasTheAgeOfWhenItWasRead(t *testing.T) {
 			t.Fatal("refused without a leader")
 		}
 		n.answer(n.next())
-		pass(2 * time.Hour)
+		bubble.Pass(2 * time.Hour)
 		r.require(map[string]string{"a": secretOfA})
 		r.replica.setLeader(true)
 		n.announce("x")

@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
@@ -36,7 +37,7 @@ func TestBadCredentialsWithoutALeader(t *testing.T) {
 					t.Fatal("refused without a leader")
 				}
 				n.announce("x")
-				pass(2 * time.Hour) // the token was judged when it was read
+				bubble.Pass(2 * time.Hour) // the token was judged when it was read
 				n.silent()
 				if ids := r.service.Provisional(); len(ids) > 0 {
 					t.Errorf("%v in quarantine are shown as connected", ids)
@@ -81,7 +82,7 @@ func TestRejectedNodeWaitsForALeader(t *testing.T) {
 			t.Fatalf("success %v after %s: the node gives up", success, waited)
 		}
 		n.announce("x")
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		n.silent() // not even a first message: it is not registered
 		r.replica.setLeader(true)
 		if code := n.end(); code != codes.Unavailable {
@@ -106,7 +107,7 @@ func TestRejectedNodeIsAnsweredInTime(t *testing.T) {
 		if waited := time.Since(start); !success || waited >= nodeTimeout {
 			t.Fatalf("success %v after %s: the node gives up", success, waited)
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		n.silent()
 		resume()
 		if code := n.end(); code != codes.Unavailable {

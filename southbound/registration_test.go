@@ -13,6 +13,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestHeadersAndAckComeFirst(t *testing.T) {
@@ -238,7 +239,7 @@ func TestProvisionalAnswer(t *testing.T) {
 		n.announce("gone", "one")
 		n.withdraw("gone")
 		n.announce("two")
-		pass(12 * time.Second) // tries end with an unknown outcome
+		bubble.Pass(12 * time.Second) // tries end with an unknown outcome
 		n.silent()
 		resume()
 		eventually(t, "what was said meanwhile is announced", func() bool { return r.announced("a/n") == "one two" })
@@ -273,7 +274,7 @@ func TestProvisionalStreamThatEndsLeavesNoSession(t *testing.T) {
 		resume := r.replica.stall()
 		n, _ := r.register(request("a", "n"))
 		n.hangUp()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		resume()
 		eventually(t, "the loss is committed", func() bool {
 			return len(accepted(r.replica, (*slimcppb.Command).GetSessionLost)) == 1
@@ -296,7 +297,7 @@ func TestFinalFlushOfAnUnregisteredNodeAreNotProposed(t *testing.T) {
 		resume := r.replica.stall()
 		n, _ := r.register(request("a", "n"))
 		n.announce("x")
-		pass(3*time.Second + 10*time.Millisecond) // the first try ends with an unknown outcome
+		bubble.Pass(3*time.Second + 10*time.Millisecond) // the first try ends with an unknown outcome
 		r.replica.setLeader(false)
 		resume()
 		n.hangUp()
@@ -317,7 +318,7 @@ func TestUnproposedRegistrationNeedsNoLoss(t *testing.T) {
 		n.hangUp()
 		synctest.Wait()
 		r.replica.setLeader(true)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if lost := accepted(r.replica, (*slimcppb.Command).GetSessionLost); len(lost) != 0 {
 			t.Errorf("lost %v", lost)
 		}
@@ -331,7 +332,7 @@ func TestQuarantine(t *testing.T) {
 		bad.ack()
 		bad.registered(bad.send(registerMessage(request("a", "*"))))
 		bad.announce("x")
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		bad.silent()
 		r.replica.setLeader(true)
 		if code := bad.end(); code != codes.InvalidArgument {
@@ -352,7 +353,7 @@ func TestFullQuarantineDelaysHeaders(t *testing.T) {
 			bad.registered(bad.send(registerMessage(request("a", "*"))))
 		}
 		good := r.open(true)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		good.silent()
 		r.replica.setLeader(true)
 		good.ack()

@@ -12,6 +12,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // withSecret registers a node of the group a that has no sidecar.
@@ -51,7 +52,7 @@ func (n *node) lastNote(matches func(*slimcppb.SidecarNote) bool) (last *slimcpp
 // expectServedFor answers the probes of nodes for a time, and fails if a stream ends or a node loses its links.
 func expectServedFor(span time.Duration, nodes ...*node) {
 	for range span / time.Second {
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		for _, n := range nodes {
 			for synctest.Wait(); len(n.inbox) > 0; {
 				if m := <-n.inbox; m.GetConfigCommand().GetReconcile() {
@@ -156,12 +157,12 @@ func TestASidecarHearsOfTheNewSecretAndOfTheRevocation(t *testing.T) {
 		r.require(map[string]string{"a": secretOfA})
 		n := r.withSidecar(secretOfA)
 		r.changeSecretOfA(secretOfB, time.Minute)
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		terms := n.lastNote(func(got *slimcppb.SidecarNote) bool { return got.GetTerms() != nil }).GetTerms()
 		if terms.GetNewSecret() != auth.Fingerprint([]byte(secretOfB)) {
 			t.Errorf("the terms are %v", terms)
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		for _, n := range []*node{n, r.withSidecar(secretOfA)} { // The second has been cut off, and comes back.
 			if got := n.lastNote((*slimcppb.SidecarNote).GetSecretRevoked); !got.GetEvicted() {
 				t.Errorf("the note is %v, by which an older sidecar keeps its links", got)
@@ -206,7 +207,7 @@ func TestTheListProvesOnlyALinkWhoseDiallerHasTheCurrentSecret(t *testing.T) {
 			r.ask(asked)
 		}
 		provenLinks := func() []string {
-			pass(2 * time.Second)
+			bubble.Pass(2 * time.Second)
 			return hub.lastNote(func(got *slimcppb.SidecarNote) bool { return got.GetNeighbours() != nil }).GetNeighbours().GetProvenLinks()
 		}
 		wantProven := func(when string) {

@@ -30,6 +30,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // replica applies commands to a store without a log behind it.
@@ -515,14 +516,10 @@ func (r *rig) call(call southbound.Call) <-chan southbound.Answer {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for range 600 {
+	must.Wait{Timeout: time.Minute, Interval: 100 * time.Millisecond}.UntilTrue(t, what, func() bool {
 		synctest.Wait()
-		if holds() {
-			return
-		}
-		pass(100 * time.Millisecond)
-	}
-	t.Fatalf("not within a minute: %s", what)
+		return holds()
+	})
 }
 
 func names(prefix string, from, to int) []string {

@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, test-short, test-long, test-race-ci, compat, interop-ci, lint]
+        target: [test-short, test-long, test-race-sample, compat, interop, lint]
     # Its protoc is 3.21.12, the version that the generated files name.
     runs-on: ubuntu-24.04
     timeout-minutes: 45

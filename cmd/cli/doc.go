@@ -17,7 +17,7 @@
 //
 // Read these files first:
 //
-//   - operator.go builds the tree, and execute.go runs a command.
+//   - tree.go builds the tree, and execute.go runs a command.
 //   - segment.go is a short noun, and shows the pattern of all nouns.
 //   - client.go has fetch and submit, through which commands call the control plane.
 //   - flags.go resolves which replica to connect to, and how.

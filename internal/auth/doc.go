@@ -1,5 +1,5 @@
 // Package auth verifies the registration tokens of nodes, and builds the TLS settings of listeners from
-// the configuration.
+// the configuration. It also decides when replicas and commands warn that a certificate will expire.
 //
 // A node proves with a token that it belongs to a group. The nodes and the control plane share one
 // secret per group.

@@ -2,7 +2,8 @@
 //
 // It accepts the files of upstream's control plane, with `domain` or with the older `group`, next to
 // the keys that only slim-cp has. Parse turns such a file into a Config in which every value is typed,
-// checked and filled with its default, so that no other package has to read the file again.
+// checked and filled with its default, so that no other package has to read the file again. Config.Fleet
+// returns the part that all replicas share.
 //
 // # Problems
 //

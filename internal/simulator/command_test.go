@@ -8,6 +8,7 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestDeltas(t *testing.T) {
@@ -163,11 +164,11 @@ func TestBoundedDial(t *testing.T) {
 		command.ConnectionsToCreate = append(command.ConnectionsToCreate, increment("good", "node-1.b.example:1").ConnectionsToCreate...)
 		conv.send(&controllerpb.ControlMessage{MessageId: "command", Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: command}})
 		conv.send(&controllerpb.ControlMessage{MessageId: "list", Payload: &controllerpb.ControlMessage_ConnectionListRequest{}})
-		pass(999 * time.Millisecond)
+		bubble.Pass(999 * time.Millisecond)
 		if got := conv.take(); len(got) != 0 {
 			t.Fatalf("the dialling node said %v", got)
 		}
-		pass(time.Millisecond)
+		bubble.Pass(time.Millisecond)
 		var ack *controllerpb.ConfigurationCommandAck
 		listed := false
 		for _, message := range conv.take() {
@@ -195,7 +196,7 @@ func TestUnboundedDialWedgesTheNode(t *testing.T) {
 		conv.send(&controllerpb.ControlMessage{MessageId: "command", Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{
 			Reconcile: true, ConnectionsToCreate: []*controllerpb.Connection{stateLink("link-1", "node-1.b.example:1")},
 		}}})
-		pass(time.Hour)
+		bubble.Pass(time.Hour)
 		if got := conv.take(); len(got) != 0 {
 			t.Fatalf("the wedged node said %v", got)
 		}
@@ -204,7 +205,7 @@ func TestUnboundedDialWedgesTheNode(t *testing.T) {
 			t.Fatal("the wedged node noticed the end of its stream")
 		}
 		target.RefuseConnections(false)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if cp.opened() != 3 {
 			t.Errorf("%d streams, want the node back", cp.opened())
 		}
@@ -224,7 +225,7 @@ func TestWhoCanBeDialled(t *testing.T) {
 			"tls:1":               false, // without TLS
 		} {
 			conv.send(&controllerpb.ControlMessage{MessageId: "command", Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: increment(endpoint, endpoint)}})
-			pass(time.Second)
+			bubble.Pass(time.Second)
 			synctest.Wait()
 			for _, message := range conv.take() {
 				if ack := message.GetConfigCommandAck(); ack != nil && ack.GetConnectionsStatus()[0].GetSuccess() != want {
@@ -484,7 +485,7 @@ func TestDiallingALinkThatIsDying(t *testing.T) {
 		if ack, claims := conv.command(increment("link-1", "node-1.b.example:1")); !ack.GetConnectionsStatus()[0].GetSuccess() || len(claims) != 0 {
 			t.Errorf("ack %v, claims %v", ack, claims)
 		}
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		synctest.Wait()
 		if len(network.Links()) != 0 {
 			t.Errorf("links %v", network.Links())
@@ -532,11 +533,11 @@ func TestSubscriptionsTimeOut(t *testing.T) {
 			takes   time.Duration
 		}{{setRoute("link-1", alice, bob), 60 * time.Second}, {state, 30 * time.Second}} {
 			conv.send(&controllerpb.ControlMessage{MessageId: "held", Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: c.command}})
-			pass(c.takes - time.Second)
+			bubble.Pass(c.takes - time.Second)
 			if said := conv.take(); len(said) != 0 {
 				t.Fatalf("answered before its time: %v", said)
 			}
-			pass(2 * time.Second)
+			bubble.Pass(2 * time.Second)
 			said := conv.take()
 			if len(said) != 1 || len(said[0].GetConfigCommandAck().GetRoutesStatus()) != 2 {
 				t.Fatalf("answered with %v", said)

@@ -13,6 +13,7 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 var (
@@ -100,7 +101,7 @@ func TestNodeGivesUp(t *testing.T) {
 		{"error after the registration", nil, func(cp *stub) { cp.latest().end(unavailable) }, ErrHandshake, ErrHandshake},
 		{"end after the registration", nil, func(cp *stub) { cp.latest().end(nil) }, ErrHandshake, ErrHandshake},
 		{"refusal", nil, func(cp *stub) { cp.latest().answer(&controllerpb.RegisterNodeResponse{}) }, ErrRejected, ErrRejected},
-		{"no answer in 10 s", nil, func(*stub) { pass(10 * time.Second) }, ErrHandshake, ErrHandshake},
+		{"no answer in 10 s", nil, func(*stub) { bubble.Pass(10 * time.Second) }, ErrHandshake, ErrHandshake},
 	}
 	for _, test := range cases {
 		for _, reconnect := range []bool{false, true} {
@@ -134,7 +135,7 @@ func TestNodeGivesUp(t *testing.T) {
 					}
 					before := cp.opened()
 					cp.set(func(cp *stub) { cp.refuse, cp.reset = nil, false })
-					pass(time.Hour)
+					bubble.Pass(time.Hour)
 					if cp.opened() != before {
 						t.Error("the node came back")
 					}
@@ -170,12 +171,12 @@ func TestNodeComesBack(t *testing.T) {
 		t := cp.t
 		cp.set(func(cp *stub) { cp.down = true })
 		node := cp.start(network, NodeOptions{ID: "node-1", Group: "a"})
-		pass(time.Hour)
+		bubble.Pass(time.Hour)
 		if node.Phase() != Connecting || node.GaveUp() != nil {
 			t.Fatalf("a refused connection left the node %s, %v", node.Phase(), node.GaveUp())
 		}
 		cp.set(func(cp *stub) { cp.down = false })
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		for i, end := range []error{nil, status.Error(codes.PermissionDenied, "go away"), status.Error(codes.Unavailable, "stopping")} {
 			conv := cp.latest()
 			conv.accept()
@@ -193,12 +194,12 @@ func TestReconnectForeverPolicy(t *testing.T) {
 		t := cp.t
 		cp.set(func(cp *stub) { cp.refuse = status.Error(codes.Unavailable, "no") })
 		node := cp.start(network, NodeOptions{ID: "node-1", Group: "a", ReconnectForever: true})
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if node.GaveUp() != nil {
 			t.Fatal(node.GaveUp())
 		}
 		cp.set(func(cp *stub) { cp.refuse = nil })
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		cp.latest().accept()
 		if node.Phase() != Registered {
 			t.Errorf("phase is %s", node.Phase())
@@ -211,7 +212,7 @@ func TestDelayedHeadersParkTheNode(t *testing.T) {
 		t := cp.t
 		cp.set(func(cp *stub) { cp.mute = true })
 		node := cp.start(network, NodeOptions{ID: "node-1", Group: "a"})
-		pass(time.Hour)
+		bubble.Pass(time.Hour)
 		conv := cp.latest()
 		if got := conv.take(); len(got) != 0 || node.GaveUp() != nil {
 			t.Fatalf("the node sent %v before the headers, gave up: %v", got, node.GaveUp())
@@ -287,7 +288,7 @@ func TestNoticesWaitInABoundedQueue(t *testing.T) {
 			node.Announce(NewName("org", "ns", "app", 0, i))
 		}
 		cp.set(func(cp *stub) { cp.down = false })
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		again := cp.latest()
 		sent := again.take()
 		if len(sent) != 1001 {
@@ -404,7 +405,7 @@ func TestDeregister(t *testing.T) {
 		if err := <-result; err != nil {
 			t.Fatal(err)
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if cp.opened() != 1 || node.Phase() != Stopped {
 			t.Errorf("the node is %s after %d streams", node.Phase(), cp.opened())
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // twoServers starts a node with two control planes, both in the stub's hands.
@@ -101,7 +102,7 @@ func TestOneOfTwoServersGoesAway(t *testing.T) {
 			t.Errorf("the server that is left heard %v", notices)
 		}
 		cp.set(func(cp *stub) { cp.down = false })
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		again := cp.latest()
 		// The announcement was taken: nothing waits behind the registration.
 		if sent := again.take(); len(sent) != 1 || sent[0].GetRegisterNodeRequest() == nil {
@@ -134,12 +135,12 @@ func TestServersAreConnectedOneAfterAnother(t *testing.T) {
 		if err := node.Start(); err != nil {
 			t.Fatal(err)
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if cp.opened() != 0 {
 			t.Fatal("the second server was reached before the first")
 		}
 		reachable.Store(true)
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		if cp.latest(); cp.opened() != 2 {
 			t.Errorf("%d streams, want one to each server", cp.opened())
 		}

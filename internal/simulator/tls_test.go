@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // certificate makes a self-signed certificate for the host, and the settings of
@@ -70,7 +72,7 @@ func TestFailedHandshakesAreTriedAgain(t *testing.T) {
 		if err := node.Start(); err != nil {
 			t.Fatal(err)
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if node.Phase() != Connecting {
 			t.Fatalf("the node is %s: %v", node.Phase(), node.GaveUp())
 		}

@@ -1,2 +1,2 @@
-// Package sleep has waits and periodic loops that stop when a context ends.
+// Package sleep has waits, back-offs and periodic loops that stop when a context ends.
 package sleep

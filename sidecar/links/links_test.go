@@ -22,16 +22,10 @@ import (
 	"github.com/slim-cp/slim-cp/sidecar/links/inbound"
 	"github.com/slim-cp/slim-cp/southbound/linkkey"
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 const hubHost, nodeListener = "hub.example.org", "127.0.0.1:26358"
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
 
 // site is a Trust in fake time. Its port is in memory, and its node echoes what it gets.
 type site struct {
@@ -54,7 +48,7 @@ func (p memoryPort) Accept() (net.Conn, error) {
 func newSite(t *testing.T, group, dir string) *site {
 	t.Helper()
 	s := &site{t: t, group: group, secret: "first"}
-	s.Trust = must(New(Options{
+	s.Trust = must.Value(New(Options{
 		Settings: Settings{MTLS: true}, Dir: dir, FileMode: 0o640, Logger: hclog.New(&hclog.LoggerOptions{Output: &s.log}),
 		Secret: func(context.Context) (string, error) { return s.secret, nil },
 	}))
@@ -79,7 +73,7 @@ func newSite(t *testing.T, group, dir string) *site {
 }
 
 func (s *site) register() {
-	s.UseIdentity(must(s.DeriveIdentity(s.t.Context(), &controllerpb.RegisterNodeRequest{
+	s.UseIdentity(must.Value(s.DeriveIdentity(s.t.Context(), &controllerpb.RegisterNodeRequest{
 		DomainName:        &s.group,
 		ConnectionDetails: []*controllerpb.ConnectionDetails{{Endpoint: nodeListener, ExternalEndpoint: new(hubHost + ":443"), TlsRequired: true}},
 	})))
@@ -92,7 +86,7 @@ func (s *site) trust(neighbours ...*slimcppb.Neighbour) {
 func neighbour(group string, secrets ...string) *slimcppb.Neighbour {
 	n := &slimcppb.Neighbour{Group: group}
 	for _, secret := range secrets {
-		n.Keys = append(n.Keys, must(linkkey.Derive(group, []byte(secret))).Public())
+		n.Keys = append(n.Keys, must.Value(linkkey.Derive(group, []byte(secret))).Public())
 	}
 	if group == "hub" {
 		n.Hosts = []string{hubHost}
@@ -105,14 +99,14 @@ func (s *site) path(name string) string { return filepath.Join(s.options.Dir, na
 // security reads the files as a node does at each dial.
 func (s *site) security() *tls.Config {
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(must(os.ReadFile(s.path(neighboursFile)))) {
+	if !roots.AppendCertsFromPEM(must.Value(os.ReadFile(s.path(neighboursFile)))) {
 		s.t.Error("the file of neighbours is empty")
 	}
-	own := must(tls.LoadX509KeyPair(s.path(certificateFile), s.path(keyFile)))
+	own := must.Value(tls.LoadX509KeyPair(s.path(certificateFile), s.path(keyFile)))
 	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: hubHost, RootCAs: roots, Certificates: []tls.Certificate{own}}
 }
 
-func (s *site) dial(hub *site) net.Conn { return tls.Client(must(hub.port.Dial()), s.security()) }
+func (s *site) dial(hub *site) net.Conn { return tls.Client(must.Value(hub.port.Dial()), s.security()) }
 
 func reachesNode(conn net.Conn) bool {
 	defer synctest.Wait()
@@ -153,7 +147,7 @@ func TestUnknownClientsOnlyRaiseACounter(t *testing.T) {
 		} {
 			security := a.security()
 			change(security)
-			expect(t, who+" is refused", !reachesNode(tls.Client(must(hub.port.Dial()), security)))
+			expect(t, who+" is refused", !reachesNode(tls.Client(must.Value(hub.port.Dial()), security)))
 		}
 		expect(t, "a neighbour gets in", reachesNode(a.dial(hub)))
 		if got, want := hub.Status(), (inbound.Status{Listening: true, Connections: 1, UnknownKeys: 1, FailedHandshakes: 3}); got != want {
@@ -242,15 +236,15 @@ func TestNewSecretIsUsedOnceTheClusterKnowsIt(t *testing.T) {
 func TestFilesFollowTheCAFileAndOutlastARestart(t *testing.T) {
 	withStar(t, func(t *testing.T, hub, a, _ *site) {
 		first, second := authority.New(t).CA(), authority.New(t).CA()
-		firstCA, secondCA := must(os.ReadFile(first)), must(os.ReadFile(second))
+		firstCA, secondCA := must.Value(os.ReadFile(first)), must.Value(os.ReadFile(second))
 		expect(t, "a bad block is added", os.WriteFile(second, appendCertificate(secondCA, []byte("bad")), 0o600) == nil)
-		has := func(ca []byte) bool { return bytes.Contains(must(os.ReadFile(a.path(neighboursFile))), ca) }
+		has := func(ca []byte) bool { return bytes.Contains(must.Value(os.ReadFile(a.path(neighboursFile))), ca) }
 		for _, a.files.caFile = range []string{first, second, "missing.pem"} {
 			a.Refresh()
 		}
 		expect(t, "the last readable CAs count", has(secondCA) && !has(firstCA))
 		expect(t, "the log names the setting", strings.Contains(a.log.String(), "links.ca_file"))
-		expect(t, "the key has its mode", must(os.Stat(a.path(keyFile))).Mode() == 0o640)
+		expect(t, "the key has its mode", must.Value(os.Stat(a.path(keyFile))).Mode() == 0o640)
 
 		a = newSite(t, "a", a.options.Dir)
 		expect(t, "neighbours stay until a list comes, and CAs do not", reachesNode(a.dial(hub)) && !has(secondCA))

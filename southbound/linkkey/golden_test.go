@@ -10,6 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/auth"
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/southbound/linkkey"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // The stored secret, its fingerprint and its link key follow from a file's bytes. If one changed, an upgrade
@@ -38,14 +39,14 @@ func TestASecretFileGivesWhatItAlwaysGave(t *testing.T) {
 			t.Fatal(err)
 		}
 		file := "topology: {registration_auth: {type: shared_secret, secrets: {hub: '${file:" + path + "}'}}}"
-		settings := must(config.Parse("slim-cp.yaml", []byte(file)))
+		settings := must.Value(config.Parse("slim-cp.yaml", []byte(file)))
 		stored := settings.RegistrationAuth.Secrets["hub"].Reveal()
 		if stored != c.stored {
 			t.Errorf("%s: stored as %q, want %q", c.name, stored, c.stored)
 		}
 		for _, content := range []string{c.file, stored} {
 			fingerprint := auth.Fingerprint([]byte(content))
-			key := hex.EncodeToString(must(linkkey.Derive("hub", []byte(content))).Public()[1:9])
+			key := hex.EncodeToString(must.Value(linkkey.Derive("hub", []byte(content))).Public()[1:9])
 			if fingerprint != c.fingerprint || key != c.key {
 				t.Errorf("%s: the fingerprint is %s and the key %s, want %s and %s", c.name, fingerprint, key, c.fingerprint, c.key)
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // register puts the registration of a node into the log.
@@ -108,9 +109,9 @@ func TestSessionsOfAReplicaThatShutDownHaveTheirReason(t *testing.T) {
 		expect("live", slimcppb.LossReason_LOSS_REASON_DRAINING)
 		l.register(t, "next", fsm.SessionName{ReplicaID: "other", BootID: "next", Counter: 3})
 		expect("next", slimcppb.LossReason_LOSS_REASON_ENDED)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		l.register(t, "newer", fsm.SessionName{ReplicaID: "other", BootID: "next", Counter: 6})
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if _, over := l.over(t, "newer"); over {
 			t.Error("a session of the next boot is over")
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // lone is a leader whose log is a store alone.
@@ -105,12 +106,12 @@ func TestLeaderThatStoodStillGivesNobodyUp(t *testing.T) {
 			return sleep.For(ctx, d)
 		}
 		c.running.Go(c.watchReplicas)
-		pass(10*time.Minute + 4*time.Second)
+		bubble.Pass(10*time.Minute + 4*time.Second)
 		synctest.Wait()
 		if lost := leader.lostReplicas(); len(lost) > 0 {
 			t.Errorf("sessions of %v were given up by a leader that had stood still", lost)
 		}
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		synctest.Wait()
 		if lost := leader.lostReplicas(); !slices.Equal(lost, []string{"other"}) {
 			t.Errorf("after another replica_grace sessions of %v were given up, want those of other", lost)
@@ -125,7 +126,7 @@ func TestSessionsAreGivenUpBeforeAnUpgradeIsFinalized(t *testing.T) {
 		leader := &lone{id: "leader", store: fsm.New()}
 		c, end := leader.watching(t)
 		defer end()
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		c.endSessionsOfUnreachable(time.Now())
 		synctest.Wait()
 		if node, ok := leader.store.View().Node("g/n"); !ok || node.Connected() {

@@ -13,6 +13,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestLeaderHearsEachRouteQueryAtAFollower(t *testing.T) {
@@ -35,7 +36,7 @@ func TestLeaderHearsEachRouteQueryAtAFollower(t *testing.T) {
 		defer running.Wait()
 		defer cancel()
 
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		for id := range uint64(100) {
 			relay.withUplink(func(u *uplink) { u.queueRouteQueries("hub/n", session, []*slimcppb.RouteQuery{{Id: id}}) })
 		}

@@ -12,6 +12,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // told is what a caller was told of its call, in order.
@@ -150,7 +151,7 @@ func TestTheNextBootOfAStoppedReplicaIsNotGivenUp(t *testing.T) {
 		}
 		synctest.Wait()
 		l.register(t, "next", fsm.SessionName{ReplicaID: "other", BootID: "next", Counter: 1})
-		pass(2 * reachCheckInterval)
+		bubble.Pass(2 * reachCheckInterval)
 		if reason, over := l.over(t, "before"); !over || reason != slimcppb.LossReason_LOSS_REASON_DRAINING {
 			t.Errorf("the session of the former boot is over: %v (%v)", over, reason)
 		}
@@ -180,7 +181,7 @@ func TestSessionsAreReadyWhenTheyCanBeCalled(t *testing.T) {
 			}}); err != nil {
 				t.Fatal(err)
 			}
-			pass(100 * time.Millisecond)
+			bubble.Pass(100 * time.Millisecond)
 		}
 		ready("g/first", 1)
 		name := fsm.SessionName{ReplicaID: "other", BootID: "boot", Counter: 1}
@@ -194,7 +195,7 @@ func TestSessionsAreReadyWhenTheyCanBeCalled(t *testing.T) {
 		if err := calls.Send(&slimcppb.RelayAnswer{Token: "token"}); err != nil {
 			t.Fatal(err)
 		}
-		pass(100 * time.Millisecond)
+		bubble.Pass(100 * time.Millisecond)
 		ready("g/second", 2)
 		if words := o.all(); !slices.Equal(words, []string{"g/first", "g/second"}) {
 			t.Errorf("told of %v", words)

@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // end returns where the reason comes for which a stream of events ends.
@@ -93,31 +94,31 @@ func TestAReplicaIsGivenUpWhenItWasNotHeardOf(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				pass(4 * time.Second)
+				bubble.Pass(4 * time.Second)
 				if err := stream.Send(tick()); err != nil {
 					t.Fatal(err)
 				}
-				pass(500 * time.Millisecond)
+				bubble.Pass(500 * time.Millisecond)
 				if ends {
 					if err := stream.CloseSend(); err != nil {
 						t.Fatal(err)
 					}
 				}
-				pass(4 * time.Second)
+				bubble.Pass(4 * time.Second)
 				if reason, over := l.over(t, "n"); over {
 					t.Errorf("the session is over (%v) 4.5 s after the replica was heard of", reason)
 				}
-				pass(time.Second)
+				bubble.Pass(time.Second)
 				if reason, over := l.over(t, "n"); !over || reason != slimcppb.LossReason_LOSS_REASON_UNREACHABLE {
 					t.Errorf("5.5 s after the replica was heard of the session is over: %v (%v)", over, reason)
 				}
-				pass(time.Minute)
+				bubble.Pass(time.Minute)
 				l.register(t, "again", fsm.SessionName{ReplicaID: "other", BootID: "boot", Counter: 2})
-				pass(4500 * time.Millisecond)
+				bubble.Pass(4500 * time.Millisecond)
 				if _, over := l.over(t, "again"); over {
 					t.Error("a session that the log took since is over after 4.5 s")
 				}
-				pass(time.Second)
+				bubble.Pass(time.Second)
 				if _, over := l.over(t, "again"); !over {
 					t.Error("a session that the log took since is not over after 5.5 s")
 				}
@@ -135,18 +136,18 @@ func TestLeaderThatStoodStillKeepsItsAttachments(t *testing.T) {
 		defer stop()
 		a := newAttachment(c, "other")
 		a.attach(&slimcppb.Attach{BootId: "boot", Counter: 1, Live: []uint64{1}})
-		slow := sync.OnceFunc(func() { pass(10 * time.Minute) })
+		slow := sync.OnceFunc(func() { bubble.Pass(10 * time.Minute) })
 		pause := c.sleep
 		c.sleep = func(ctx context.Context, d time.Duration) bool {
 			slow() // the machine sleeps, or the process is stopped
 			return pause(ctx, d)
 		}
 		c.running.Go(c.watchReplicas)
-		pass(10*time.Minute + 2*time.Second)
+		bubble.Pass(10*time.Minute + 2*time.Second)
 		if c.attachmentOf("other") != a {
 			t.Error("a replica was let go by a leader that had stood still")
 		}
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		if c.attachmentOf("other") != nil {
 			t.Error("a replica that says nothing is attached yet")
 		}
@@ -216,12 +217,12 @@ func TestAFollowerLeavesASilentLeader(t *testing.T) {
 			_ = conn.Close()
 			running.Wait()
 		}()
-		pass(4 * time.Second)
+		bubble.Pass(4 * time.Second)
 		if got, leaderID := leader.attached.Load(), relay.Attached(); got != 1 || leaderID != "leader" {
 			t.Errorf("after 4 s it attached %d times, and is attached to %q", got, leaderID)
 		}
 		peers.follow(peers.leader) // news of the same leader gives it no more time
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		if got := leader.attached.Load(); got != 2 {
 			t.Errorf("after 6 s it attached %d times", got)
 		}

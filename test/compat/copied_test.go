@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -30,7 +31,7 @@ func storeCopied(t *testing.T, dir string) {
 		tar(t, "-xzf", *given, "-C", scratch)
 		scratch = filepath.Join(scratch, copiedDir)
 		if file == restoredFile {
-			must(t, os.RemoveAll(filepath.Join(scratch, dataDir)))
+			must.Succeed(t, os.RemoveAll(filepath.Join(scratch, dataDir)))
 		}
 		g := startGenerated(t, process.Binaries(*writer), scratch)
 		if file == restoredFile {
@@ -51,7 +52,7 @@ func wantCopiesKept(t *testing.T, archive string, restores bool) {
 
 	// The marks of duplicates end with their sessions when a replica starts, so only the stored file shows them.
 	store := fsm.New()
-	must(t, store.Restore(strings.NewReader(read(t, "", filepath.Join(g.dir, snapshotFile)))))
+	must.Succeed(t, store.Restore(strings.NewReader(read(t, "", filepath.Join(g.dir, snapshotFile)))))
 	var marked []string
 	for node := range store.View().Nodes() {
 		for _, session := range node.Sessions {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/test/compat/joined"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -73,7 +74,7 @@ func openGenerated(t *testing.T, archive, folder string, restores bool, removed 
 	dir = filepath.Join(dir, folder)
 	wantRenewed(t, filepath.Join(dir, clusterDir), removed...)
 	if restores {
-		must(t, os.RemoveAll(filepath.Join(dir, dataDir)))
+		must.Succeed(t, os.RemoveAll(filepath.Join(dir, dataDir)))
 	}
 	g := startGenerated(t, present(t), dir)
 	if restores {
@@ -109,7 +110,7 @@ func (g generated) mustOperate(t *testing.T, operator string, args ...string) st
 func wantRenewed(t *testing.T, dir string, removed ...string) {
 	t.Helper()
 	before := map[string]string{}
-	must(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
+	must.Succeed(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() {
 			before[name] = read(t, dir, name)
 		}
@@ -142,7 +143,7 @@ func servedHosts(t *testing.T, dir string) []string {
 		t.Fatalf("want one certificate of a replica, have %v", paths)
 	}
 	certificates, err := input.ReadCertificates(t.Context(), paths[0])
-	must(t, err)
+	must.Succeed(t, err)
 	return slices.Sorted(slices.Values(certificates[0].DNSNames))
 }
 
@@ -150,8 +151,8 @@ func servedHosts(t *testing.T, dir string) []string {
 func wantSettings(t *testing.T, name, before, after string) {
 	t.Helper()
 	var was, is any
-	must(t, yaml.Unmarshal([]byte(before), &was))
-	must(t, yaml.Unmarshal([]byte(after), &is))
+	must.Succeed(t, yaml.Unmarshal([]byte(before), &was))
+	must.Succeed(t, yaml.Unmarshal([]byte(after), &is))
 	kept := settings("", is)
 	for _, setting := range settings("", was) {
 		if !slices.Contains(kept, setting) && !strings.Contains(setting, "checksum/keys") {
@@ -210,7 +211,7 @@ func (g generated) wantLinkKeys(t *testing.T, hubName string) (hub *joined.Site)
 		files := filepath.Join(g.dir, name)
 		keys[name] = read(t, files, "sidecar/link.key")
 		for _, file := range []string{"link.key", "link.pem", "neighbours.pem"} {
-			must(t, os.Remove(filepath.Join(files, "sidecar", file)))
+			must.Succeed(t, os.Remove(filepath.Join(files, "sidecar", file)))
 		}
 	}
 	hub = sites.Start(t, present(t), filepath.Join(g.dir, hubName))
@@ -250,7 +251,7 @@ func isAdmitted(t *testing.T, address string, config *tls.Config) bool {
 		return false
 	}
 	defer conn.Close()
-	must(t, conn.SetReadDeadline(time.Now().Add(commandTime)))
+	must.Succeed(t, conn.SetReadDeadline(time.Now().Add(commandTime)))
 	_, err = conn.Read(make([]byte, 1))
 	return err == nil
 }

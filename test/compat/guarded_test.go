@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -69,9 +70,9 @@ func (s shell) runGuard(t *testing.T) {
 	fleet, err := simulator.NewFleet(simulator.FleetOptions{
 		Groups: 3, NodesPerGroup: 1, Names: 1, Node: simulator.NodeOptions{Servers: []simulator.Server{{r.Southbound}}},
 	})
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(fleet.Close)
-	must(t, fleet.Start())
+	must.Succeed(t, fleet.Start())
 	waitDelivery(t, r, fleet)
 	for _, mode := range []string{"report", "enforce"} {
 		write(t, s.dir, mode+".yaml", star+"guard: {trusted: [group-1], mode: "+mode+"}\n")

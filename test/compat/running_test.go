@@ -23,6 +23,7 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/test/compat"
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/observer"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
@@ -39,15 +40,8 @@ var build = sync.OnceValues(process.Build)
 func present(t *testing.T) process.Binaries {
 	t.Helper()
 	binaries, err := build()
-	must(t, err)
+	must.Succeed(t, err)
 	return binaries
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // startFleet gives a replica three groups in a row, and returns when they are linked.
@@ -59,9 +53,9 @@ func startFleet(t *testing.T, r *process.Replica) *simulator.Fleet {
 		Groups: 3, NodesPerGroup: 2, Names: 2,
 		Node: simulator.NodeOptions{Servers: []simulator.Server{{r.Southbound}}},
 	})
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(fleet.Close)
-	must(t, fleet.Start())
+	must.Succeed(t, fleet.Start())
 	waitDelivery(t, r, fleet)
 	return fleet
 }
@@ -103,7 +97,7 @@ func metricsAt(t *testing.T, admin string) compat.Surface {
 	})
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := parser.TextToMetricFamilies(strings.NewReader(scraped.Text))
-	must(t, err)
+	must.Succeed(t, err)
 	surface := compat.Surface{}
 	for name, family := range families {
 		if strings.HasPrefix(name, metrics.Namespace+"_") {
@@ -175,9 +169,9 @@ func (s shell) follow(t *testing.T, r *process.Replica, line string) {
 	api := observer.Dial(t, r.Northbound).API()
 	eventually(t, line, func() bool {
 		_, err := api.AddSegment(t.Context(), &controlplanepb.AddSegmentRequest{Name: "followed"})
-		must(t, err)
+		must.Succeed(t, err)
 		_, err = api.RemoveSegment(t.Context(), &controlplanepb.RemoveSegmentRequest{Name: "followed"})
-		must(t, err)
+		must.Succeed(t, err)
 		return strings.Contains(p.Text(process.Stdout), "\n}")
 	})
 	p.Kill(t)
@@ -246,8 +240,8 @@ func (s shell) runAll(t *testing.T) {
 			s.run(t, first, line)
 		}
 	}
-	must(t, os.WriteFile(filepath.Join(s.dir, "secrets.yaml"), []byte(quickStop+withSecrets), 0o600))
-	must(t, os.WriteFile(filepath.Join(s.dir, "wrong.yaml"), []byte("reconciler: {workers: many}\n"), 0o600))
+	must.Succeed(t, os.WriteFile(filepath.Join(s.dir, "secrets.yaml"), []byte(quickStop+withSecrets), 0o600))
+	must.Succeed(t, os.WriteFile(filepath.Join(s.dir, "wrong.yaml"), []byte("reconciler: {workers: many}\n"), 0o600))
 
 	run("slim-cp cluster init")
 	s.run(t, second, "slim-cp cluster join $", first.Cluster)
@@ -346,9 +340,9 @@ func (s shell) runRisks(t *testing.T) {
 	fleet, err := simulator.NewFleet(simulator.FleetOptions{
 		Groups: groups, NodesPerGroup: 1, Names: 1, Node: simulator.NodeOptions{Servers: []simulator.Server{{r.Southbound}}},
 	})
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(fleet.Close)
-	must(t, fleet.Start())
+	must.Succeed(t, fleet.Start())
 	eventually(t, "all names", func() bool {
 		var list struct{ Names []any }
 		ask(t, r, &list, "name", "list")
@@ -368,9 +362,9 @@ func (s shell) runHubs(t *testing.T) {
 	fleet, err := simulator.NewFleet(simulator.FleetOptions{
 		Groups: groups, NodesPerGroup: 1, Names: 1, Node: simulator.NodeOptions{Servers: []simulator.Server{{r.Southbound}}},
 	})
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(fleet.Close)
-	must(t, fleet.Start())
+	must.Succeed(t, fleet.Start())
 	waitDelivery(t, r, fleet)
 	// The hub is still needed for as long as it has an application of its own.
 	s.run(t, r, "slim-cp node drain group-1/node-1")
@@ -384,7 +378,7 @@ func (s shell) runHubs(t *testing.T) {
 func (s shell) previewImport(t *testing.T, r *process.Replica) {
 	t.Helper()
 	program, err := os.ReadFile(s.binaries.Path("slim-cp"))
-	must(t, err)
+	must.Succeed(t, err)
 	s.dir = t.TempDir()
 	s.binaries = process.Binaries(s.dir)
 	for name, content := range map[string]string{
@@ -397,7 +391,7 @@ func (s shell) previewImport(t *testing.T, r *process.Replica) {
 		syscall.ForkLock.RLock()
 		err := os.WriteFile(filepath.Join(s.dir, name), []byte(content), 0o700)
 		syscall.ForkLock.RUnlock()
-		must(t, err)
+		must.Succeed(t, err)
 	}
 	s.run(t, r, "slim-cp import --dry-run -c upstream.yaml")
 }

@@ -17,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/slim-cp/slim-cp/test/compat"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // siteFolder turns what one run of "group join" has written into a surface. Each file is a subject,
@@ -49,12 +50,12 @@ func (f siteFolder) add(surface compat.Surface, file string, properties ...strin
 
 func (f siteFolder) describe(t *testing.T, surface compat.Surface) {
 	t.Helper()
-	must(t, fs.WalkDir(os.DirFS(f.dir), ".", func(name string, entry fs.DirEntry, err error) error {
+	must.Succeed(t, fs.WalkDir(os.DirFS(f.dir), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
 		info, err := entry.Info()
-		must(t, err)
+		must.Succeed(t, err)
 		content := read(t, f.dir, name)
 		name = invitationID.ReplaceAllString(name, "-ID")
 		f.add(surface, name, fmt.Sprintf("mode=%o", info.Mode()))
@@ -82,11 +83,11 @@ func (f siteFolder) describeSecrets(t *testing.T, surface compat.Surface, conten
 		if errors.Is(err, io.EOF) {
 			return
 		}
-		must(t, err)
+		must.Succeed(t, err)
 		f.add(surface, "Secret/"+secret.Metadata.Name)
 		for name, encoded := range secret.Data {
 			decoded, err := base64.StdEncoding.DecodeString(encoded)
-			must(t, err)
+			must.Succeed(t, err)
 			f.add(surface, "Secret/"+secret.Metadata.Name+"/"+name, f.properties(t, name, string(decoded))...)
 		}
 	}
@@ -104,7 +105,7 @@ func (f siteFolder) properties(t *testing.T, name, content string) []string {
 		return nil
 	}
 	var document any
-	must(t, yaml.Unmarshal([]byte(content), &document))
+	must.Succeed(t, yaml.Unmarshal([]byte(content), &document))
 	return settings("", document)
 }
 

@@ -22,6 +22,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/observer"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
@@ -64,7 +65,7 @@ func TestCompatStoredData(t *testing.T) {
 			tar(t, "-xzf", archive, "-C", dir)
 			var format int
 			_, err := fmt.Sscanf(filepath.Base(archive), "%d-", &format)
-			must(t, err)
+			must.Succeed(t, err)
 			whole := func(t *testing.T, r *process.Replica, restored bool) {
 				t.Helper()
 				wantListed(t, read(t, dir, factsFile), facts(t, r))
@@ -186,9 +187,9 @@ func wantSecrets(t *testing.T, r *process.Replica, secrets []groupSecret) {
 				return token + ":" + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 			},
 		})
-		must(t, err)
+		must.Succeed(t, err)
 		t.Cleanup(node.Kill)
-		must(t, node.Start())
+		must.Succeed(t, node.Start())
 		// The node itself cannot tell: a replica that cannot judge it answers provisionally.
 		observer.Dial(t, r.Northbound).WaitConnected(t, node.ID())
 	}
@@ -280,7 +281,7 @@ func nameFacts(t *testing.T, r *process.Replica) (lines []string) {
 // ask decodes the JSON of a command.
 func ask(t *testing.T, r *process.Replica, into any, args ...string) {
 	t.Helper()
-	must(t, json.Unmarshal([]byte(r.MustOperate(t, append(args, "-o", "json")...)), into))
+	must.Succeed(t, json.Unmarshal([]byte(r.MustOperate(t, append(args, "-o", "json")...)), into))
 }
 
 // writeFacts notes what the writer of an archive lists, and returns the names of those files.
@@ -297,7 +298,7 @@ func writeFacts(t *testing.T, r *process.Replica, dir string) (files []string) {
 	}
 	if schema >= 6 {
 		text, err := json.MarshalIndent(listSites(t, r), "", " ")
-		must(t, err)
+		must.Succeed(t, err)
 		add(sitesFile, string(text))
 	}
 	if schema >= 7 {
@@ -356,7 +357,7 @@ func TestStore(t *testing.T) {
 		contextCommand(t, binaries, dir, "add lab --server lab:50051 --basic-auth-creds user:password --tls.insecure_skip_verify")
 	}
 	fleet := timeless + withSecrets + keys
-	must(t, os.WriteFile(filepath.Join(dir, fleetFile), []byte(fleet), 0o600))
+	must.Succeed(t, os.WriteFile(filepath.Join(dir, fleetFile), []byte(fleet), 0o600))
 	r := process.NewMember(t, binaries, process.Member{Name: "cp-1", DataDir: filepath.Join(dir, dataDir)})
 	configure := func(yaml string) {
 		r.Member.YAML = yaml
@@ -364,7 +365,7 @@ func TestStore(t *testing.T) {
 		if !strings.Contains(read(t, *writer, "slim-cp"), "/readyz") { // format 1 had no admin listener
 			text = regexp.MustCompile(`(?m)^admin:.*`).ReplaceAllString(text, "")
 		}
-		must(t, os.WriteFile(r.Config(), []byte(text), 0o600))
+		must.Succeed(t, os.WriteFile(r.Config(), []byte(text), 0o600))
 	}
 	configure(timeless + keys)
 	r.Start(t)
@@ -396,15 +397,7 @@ func waitDelivery(t *testing.T, r *process.Replica, fleet *simulator.Fleet) {
 	r.MustOperate(t, "status", "--wait")
 }
 
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	observer.Eventually(t, what, func(context.Context) error {
-		if !holds() {
-			return errors.New("not yet")
-		}
-		return nil
-	})
-}
+var eventually = observer.Wait.UntilTrue
 
 func tar(t *testing.T, args ...string) {
 	t.Helper()
@@ -415,12 +408,12 @@ func tar(t *testing.T, args ...string) {
 
 func write(t *testing.T, dir, name, content string) {
 	t.Helper()
-	must(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
+	must.Succeed(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
 }
 
 func read(t *testing.T, dir, name string) string {
 	t.Helper()
 	content, err := os.ReadFile(filepath.Join(dir, name))
-	must(t, err)
+	must.Succeed(t, err)
 	return string(content)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -86,7 +87,7 @@ func settings(path string, document any) (leaves []string) {
 func wantSites(t *testing.T, r *process.Replica, text string, restored bool) {
 	t.Helper()
 	var stored siteState
-	must(t, json.Unmarshal([]byte(text), &stored))
+	must.Succeed(t, json.Unmarshal([]byte(text), &stored))
 	asked := time.Now()
 	got := listSites(t, r)
 	wantListed(t, strings.Join(stored.Facts, "\n"), got.Facts)
@@ -113,7 +114,7 @@ func savedFacts(t *testing.T, r *process.Replica) (lines []string) {
 	t.Helper()
 	path, store := filepath.Join(t.TempDir(), snapshotFile), fsm.New()
 	r.MustOperate(t, "snapshot", "save", path)
-	must(t, store.Restore(strings.NewReader(read(t, "", path))))
+	must.Succeed(t, store.Restore(strings.NewReader(read(t, "", path))))
 	view := store.View()
 	// The evictions of these have ended, and nothing but their counts is left of them.
 	groups := append(view.SecretGroups(), "allowed-early", "allowed-late", "removed-early")

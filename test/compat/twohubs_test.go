@@ -23,6 +23,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/observer"
 )
 
@@ -70,7 +71,7 @@ func (g generated) savedView(t *testing.T) *fsm.View {
 	t.Helper()
 	path, store := filepath.Join(t.TempDir(), snapshotFile), fsm.New()
 	g.mustOperate(t, "admin", "snapshot", "save", path)
-	must(t, store.Restore(strings.NewReader(read(t, "", path))))
+	must.Succeed(t, store.Restore(strings.NewReader(read(t, "", path))))
 	return store.View()
 }
 
@@ -98,12 +99,12 @@ func (g generated) facts(t *testing.T) []string {
 func (g generated) observe(t *testing.T) *observer.Observer {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(g.operatorFile("admin", "operator.pem"), g.operatorFile("admin", "operator.key"))
-	must(t, err)
+	must.Succeed(t, err)
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
 	config.RootCAs.AppendCertsFromPEM([]byte(read(t, "", g.operatorFile("admin", "ca.pem"))))
 	connection, err := grpc.NewClient("passthrough:///"+g.Northbound, grpc.WithTransportCredentials(credentials.NewTLS(config)))
-	must(t, err)
-	t.Cleanup(func() { must(t, connection.Close()) })
+	must.Succeed(t, err)
+	t.Cleanup(func() { must.Succeed(t, connection.Close()) })
 	return observer.New(connection)
 }
 
@@ -112,7 +113,7 @@ func (g generated) wantRoles(t *testing.T) {
 	t.Helper()
 	for operator, role := range map[string]string{"admin": "admin", "bob": "reader", "erin": "operator"} {
 		var printed struct{ Role string }
-		must(t, json.Unmarshal([]byte(g.mustOperate(t, operator, "whoami", "-o", "json")), &printed))
+		must.Succeed(t, json.Unmarshal([]byte(g.mustOperate(t, operator, "whoami", "-o", "json")), &printed))
 		if !strings.EqualFold(printed.Role, role) {
 			t.Errorf("%s has the role %q, want %s", operator, printed.Role, role)
 		}
@@ -126,7 +127,7 @@ func (g generated) wantRoles(t *testing.T) {
 func (g generated) wantInvitationWithoutFlags(t *testing.T) {
 	t.Helper()
 	line, err := site.Decode(strings.TrimSpace(g.mustOperate(t, "admin", "group", "invite", "new")))
-	must(t, err)
+	must.Succeed(t, err)
 	if !slices.Equal(line.GetAddresses(), []string{"localhost:50052"}) || len(line.GetAuthorities()) != 1 {
 		t.Errorf("the invitation has the addresses %v and %d CAs", line.GetAddresses(), len(line.GetAuthorities()))
 	}
@@ -138,11 +139,11 @@ func (g generated) wantTunnel(t *testing.T, hub string) {
 	t.Helper()
 	proxy := regexp.MustCompile(`proxy: \{url: "http://(\S+)"`).FindStringSubmatch(read(t, filepath.Join(g.dir, diallingSite), "node.yaml"))[1]
 	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", proxy)
-	must(t, err)
+	must.Succeed(t, err)
 	defer conn.Close()
-	must(t, conn.SetDeadline(time.Now().Add(commandTime)))
+	must.Succeed(t, conn.SetDeadline(time.Now().Add(commandTime)))
 	_, err = fmt.Fprintf(conn, "CONNECT %s HTTP/1.1\r\nHost: %[1]s\r\n\r\n", hub)
-	must(t, err)
+	must.Succeed(t, err)
 	if answer, err := bufio.NewReader(conn).ReadString('\n'); !strings.HasPrefix(answer, "HTTP/1.1 ") {
 		t.Errorf("the sidecar is no proxy for its node: %q, %v", answer, err)
 	}
@@ -154,7 +155,7 @@ func wantKubernetes(t *testing.T, dir string) {
 	t.Helper()
 	wantRenewed(t, dir)
 	var secret struct{ Data map[string]string }
-	must(t, yaml.Unmarshal([]byte(read(t, dir, "secret.yaml")), &secret))
+	must.Succeed(t, yaml.Unmarshal([]byte(read(t, dir, "secret.yaml")), &secret))
 	for _, name := range []string{
 		"key-1", "operator-ca.pem", "cluster-ca.pem",
 		"replicas/pods/server.pem", "replicas/pods/server.key", "replicas/pods/cluster.pem", "replicas/pods/cluster.key",

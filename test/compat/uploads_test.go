@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 	"github.com/slim-cp/slim-cp/test/rig/s3stub"
 )
@@ -58,7 +59,7 @@ func serveObjects(t *testing.T, folder string) {
 	storage := s3stub.New(t)
 	storage.Start()
 	storage.SetEnvironment(t)
-	must(t, filepath.Walk(folder, func(path string, file os.FileInfo, err error) error {
+	must.Succeed(t, filepath.Walk(folder, func(path string, file os.FileInfo, err error) error {
 		if err == nil && !file.IsDir() {
 			storage.Store(strings.TrimPrefix(path, folder+"/"), []byte(read(t, "", path)), file.ModTime())
 		}
@@ -95,9 +96,9 @@ func TestRecordUploads(t *testing.T) {
 	r.Stop(t)
 	for _, object := range storage.Objects() {
 		path := filepath.Join(dir, bucketDir, object.Path)
-		must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-		must(t, os.WriteFile(path, object.Content, 0o600))
-		must(t, os.Chtimes(path, object.Stored, object.Stored))
+		must.Succeed(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		must.Succeed(t, os.WriteFile(path, object.Content, 0o600))
+		must.Succeed(t, os.Chtimes(path, object.Stored, object.Stored))
 	}
 	tar(t, "--owner=0", "--group=0", "--sort=name", "-czf", *uploadsArchive, "-C", dir, ".")
 }

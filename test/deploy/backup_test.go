@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
@@ -69,7 +70,7 @@ func TestBackupInKubernetes(t *testing.T) {
 func startKubernetesFor(t *testing.T, folder string) (api apiServer, shell func(script string) string) {
 	t.Helper()
 	api = startAPIServer(t)
-	check(t, api.call(http.MethodPost, "/api/v1/namespaces", "metadata: {name: slim, labels: {pod-security.kubernetes.io/warn: restricted}}"))
+	must.Succeed(t, api.call(http.MethodPost, "/api/v1/namespaces", "metadata: {name: slim, labels: {pod-security.kubernetes.io/warn: restricted}}"))
 	kubectl := fmt.Sprintf("export KUBECONFIG=%q\nkubectl() { command kubectl --warnings-as-errors \"$@\"; }\n", api.kubeconfig)
 	return api, func(script string) string {
 		return run(t, "bash", "-euo", "pipefail", "-c", enter(folder)+kubectl+script)
@@ -80,12 +81,12 @@ func startKubernetesFor(t *testing.T, folder string) (api apiServer, shell func(
 func secretFiles(t *testing.T, api apiServer, name string) (folder string) {
 	t.Helper()
 	secret, err := api.ask(http.MethodGet, "/api/v1/namespaces/slim/secrets/"+name, "")
-	check(t, err)
+	must.Succeed(t, err)
 	folder = t.TempDir()
 	files, _ := at(secret, "data").(map[string]any)
 	for file, encoded := range files {
 		content, err := base64.StdEncoding.DecodeString(fmt.Sprint(encoded))
-		check(t, err)
+		must.Succeed(t, err)
 		write(t, folder, file, string(content))
 	}
 	return folder
@@ -95,10 +96,10 @@ func secretFiles(t *testing.T, api apiServer, name string) (folder string) {
 func backupWorkstation(t *testing.T) string {
 	t.Helper()
 	checkout := t.TempDir()
-	check(t, os.CopyFS(checkout+"/deploy/backup", os.DirFS(root+"/deploy/backup")))
+	must.Succeed(t, os.CopyFS(checkout+"/deploy/backup", os.DirFS(root+"/deploy/backup")))
 	folder := filepath.Join(checkout, "slim-cluster")
 	run(t, binaries.Path("slim-cp"), "config", "generate", "--kubernetes", "--image", "slim-cp:1", "--dir", folder)
-	check(t, os.MkdirAll(folder+"/.config/rclone", 0o700))
+	must.Succeed(t, os.MkdirAll(folder+"/.config/rclone", 0o700))
 	write(t, folder, ".config/rclone/slim-cp.conf", backupStep(t, "Configure rclone"))
 	return folder
 }

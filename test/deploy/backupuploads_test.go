@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
@@ -111,7 +112,7 @@ func TestBackupUploadsInKubernetes(t *testing.T) {
 	folder := generateWithShortInterval(t, "--kubernetes", "--image", "slim-cp:1", "--replicas", "1")
 	write(t, folder, clusterfiles.SettingsFile, uploadSettings(t))
 	chartPath, err := filepath.Abs(filepath.Join(root, chart))
-	check(t, err)
+	must.Succeed(t, err)
 	api, shell := startKubernetesFor(t, folder)
 	useKey := func(name string) {
 		write(t, folder, "s3-id.secret", name+"_ID\n")
@@ -170,7 +171,7 @@ func TestChartWarnsOfAKeyForUploadsInItsConfigMap(t *testing.T) {
 func generateWithShortInterval(t *testing.T, arguments ...string) (folder string) {
 	t.Helper()
 	folder = filepath.Join(t.TempDir(), "slim-cluster")
-	check(t, os.Mkdir(folder, 0o700))
+	must.Succeed(t, os.Mkdir(folder, 0o700))
 	write(t, folder, clusterfiles.SettingsFile, shortInterval)
 	run(t, append([]string{binaries.Path("slim-cp"), "config", "generate", "--dir", folder}, arguments...)...)
 	return folder

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/page"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
@@ -122,7 +123,7 @@ func (e engine) testLimits(t *testing.T) {
 func (e engine) testCompose(t *testing.T) {
 	folder := t.TempDir()
 	removeContainersAfter(t)
-	check(t, os.CopyFS(folder, os.DirFS(root+"/deploy/compose")))
+	must.Succeed(t, os.CopyFS(folder, os.DirFS(root+"/deploy/compose")))
 	compose := func(args string) []string {
 		return append([]string{"docker-compose", "--file", folder + "/docker-compose.yaml"}, strings.Fields(args)...)
 	}
@@ -236,7 +237,7 @@ func fillVolume(t *testing.T, rendered objects, volume any, folder string) {
 	encoded, _ := at(rendered, "Secret/"+field(volume, "secret secretName")+" data").(map[string]any)
 	for name := range encoded {
 		text, err := base64.StdEncoding.DecodeString(field(encoded, name))
-		check(t, err)
+		must.Succeed(t, err)
 		write(t, folder, name, string(text))
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
 	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // Not parallel: it sets the environment of a pod.
@@ -37,7 +38,7 @@ func TestGeneratedValuesCloseTheChart(t *testing.T) {
 	}
 	mounted := strings.ReplaceAll(file, field(rendered, container+" volumeMounts extra-secret mountPath")+"/", folder+"/replicas/pods/")
 	settings, err := config.Parse("slim-cp.yaml", []byte(mounted))
-	if check(t, err); len(settings.Warnings)+len(settings.Unserved()) > 0 {
+	if must.Succeed(t, err); len(settings.Warnings)+len(settings.Unserved()) > 0 {
 		t.Error(settings.Warnings, settings.Unserved())
 	}
 }
@@ -70,6 +71,6 @@ cluster: {snapshots: {path: "/snapshots/{{ .Release.Name }}"}, tls: {peer_identi
 	_, err := clusterfiles.Generate(t.Context(), folder, clusterfiles.Request{
 		Kubernetes: true, Placement: clusterfiles.Kubernetes{Namespace: namespace, Image: "slim-cp:1"}, Addresses: []string{"cp.example.org"},
 	})
-	check(t, err)
+	must.Succeed(t, err)
 	return folder
 }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // testHubStepsAside stops the hub that carries two sites' messages, as a reboot does. That hub runs
@@ -61,7 +63,7 @@ func loggedAt(t *testing.T, journal, text string) int64 {
 			var entry struct {
 				At string `json:"__MONOTONIC_TIMESTAMP"`
 			}
-			check(t, json.Unmarshal([]byte(line), &entry))
+			must.Succeed(t, json.Unmarshal([]byte(line), &entry))
 			return microseconds(t, entry.At)
 		}
 	}
@@ -72,6 +74,6 @@ func loggedAt(t *testing.T, journal, text string) int64 {
 func microseconds(t *testing.T, text string) int64 {
 	t.Helper()
 	value, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
-	check(t, err)
+	must.Succeed(t, err)
 	return value
 }

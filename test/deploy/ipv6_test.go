@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // podsOnIPv6 gives each of three pods a network namespace whose only address outside loopback
@@ -35,10 +37,10 @@ ip netns exec pod0 bash -c ': </dev/tcp/fd00::12/50052'
 func TestChartFormsAClusterOnIPv6Only(t *testing.T) {
 	t.Parallel()
 	rendered, folder, hosts := render(t), t.TempDir(), ""
-	check(t, os.Mkdir(filepath.Join(folder, "cluster"), 0o700))
+	must.Succeed(t, os.Mkdir(filepath.Join(folder, "cluster"), 0o700))
 	for _, name := range []string{"ca.crt", "tls.crt", "tls.key"} {
 		content, err := base64.StdEncoding.DecodeString(field(rendered, "Secret/slim-control-cluster-tls data "+name))
-		check(t, err)
+		must.Succeed(t, err)
 		write(t, folder, "cluster/"+name, string(content))
 	}
 	for n := range 3 {

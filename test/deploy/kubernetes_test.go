@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -49,7 +50,7 @@ func parseObjects(t *testing.T, manifest string) objects {
 		if errors.Is(err, io.EOF) {
 			return all
 		}
-		check(t, err)
+		must.Succeed(t, err)
 		all[field(object, "kind")+"/"+field(object, "metadata name")] = object
 	}
 }
@@ -135,9 +136,9 @@ users: [{name: test, user: {client-certificate: %q, client-key: %q}}]
 contexts: [{name: test, context: {cluster: test, user: test, namespace: %s}}]
 current-context: test`, api.url, ca.CA(), ca.Path("admin.pem"), ca.Path("admin.key"), namespace))
 	eventually(t, func() error { return api.call(http.MethodGet, "/readyz", "") })
-	check(t, api.call(http.MethodPost, "/api/v1/namespaces", "metadata: {name: "+namespace+"}"))
-	check(t, api.call(http.MethodPost, "/api/v1/namespaces", "metadata: {name: restricted, labels: {pod-security.kubernetes.io/enforce: restricted}}"))
-	check(t, api.call(http.MethodPost, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", read(t, "testdata/clusterspiffeid.crd")))
+	must.Succeed(t, api.call(http.MethodPost, "/api/v1/namespaces", "metadata: {name: "+namespace+"}"))
+	must.Succeed(t, api.call(http.MethodPost, "/api/v1/namespaces", "metadata: {name: restricted, labels: {pod-security.kubernetes.io/enforce: restricted}}"))
+	must.Succeed(t, api.call(http.MethodPost, "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", read(t, "testdata/clusterspiffeid.crd")))
 	eventually(t, func() error { return api.call(http.MethodGet, "/apis/spire.spiffe.io/v1alpha1/clusterspiffeids", "") })
 	return api
 }

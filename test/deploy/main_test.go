@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -63,7 +64,7 @@ func try(command ...string) (string, error) {
 func run(t *testing.T, command ...string) string {
 	t.Helper()
 	stdout, err := try(command...)
-	check(t, err)
+	must.Succeed(t, err)
 	return stdout
 }
 
@@ -73,24 +74,17 @@ func start(t *testing.T, command ...string) *process.Process {
 	return process.Start(t, process.Spec{Name: filepath.Base(command[0]), Path: command[0], Args: command[1:]})
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func read(t *testing.T, path ...string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(path...))
-	check(t, err)
+	must.Succeed(t, err)
 	return string(text)
 }
 
 func write(t *testing.T, folder, name, text string) string {
 	t.Helper()
 	file := filepath.Join(folder, name)
-	check(t, os.WriteFile(file, []byte(text), 0o644))
+	must.Succeed(t, os.WriteFile(file, []byte(text), 0o644))
 	return file
 }
 
@@ -103,17 +97,7 @@ func wantText(t *testing.T, text string, parts ...string) {
 	}
 }
 
-func eventually(t *testing.T, condition func() error) {
-	t.Helper()
-	deadline, ticks := time.After(waitTime), time.Tick(200*time.Millisecond)
-	for err := condition(); err != nil; err = condition() {
-		select {
-		case <-ticks:
-		case <-deadline:
-			t.Fatalf("after %v: %v", waitTime, err)
-		}
-	}
-}
+var eventually = must.Wait{Timeout: waitTime, Interval: 200 * time.Millisecond}.UntilNoError
 
 // waitOutput repeats a command until it succeeds and prints the text.
 func waitOutput(t *testing.T, text string, command ...string) {

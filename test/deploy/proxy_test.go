@@ -16,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/observer"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
@@ -200,7 +201,7 @@ func TestProxiesThatEndTLS(t *testing.T) {
 		t.Run(program, func(t *testing.T) {
 			t.Parallel()
 			if _, err := exec.LookPath(program); err != nil && program == "envoy" {
-				check(t, yaml.Unmarshal([]byte(read(t, root, "deploy/proxy", example)), new(any)))
+				must.Succeed(t, yaml.Unmarshal([]byte(read(t, root, "deploy/proxy", example)), new(any)))
 				t.Skip("the file is YAML; there is no envoy to run it")
 			}
 			p := startProxied(t, example)

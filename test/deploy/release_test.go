@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -82,10 +83,10 @@ func TestReleaseByGoInstall(t *testing.T) {
 func wantModulesListed(t *testing.T, file, folder string) {
 	type module struct{ Name, VersionInfo string }
 	var sbom struct{ Packages []module }
-	check(t, json.Unmarshal([]byte(read(t, file)), &sbom))
+	must.Succeed(t, json.Unmarshal([]byte(read(t, file)), &sbom))
 	for _, name := range commands(t) {
 		info, err := buildinfo.ReadFile(filepath.Join(folder, name))
-		check(t, err)
+		must.Succeed(t, err)
 		for _, dependency := range info.Deps {
 			if !slices.Contains(sbom.Packages, module{dependency.Path, dependency.Version}) {
 				t.Errorf("%s contains %s %s, which is not listed", name, dependency.Path, dependency.Version)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // What a kubelet reports of a pod.
@@ -39,7 +41,7 @@ func (r rollout) upgrade(values string, flags ...string) (string, error) {
 func (r rollout) accepts(values string, flags ...string) string {
 	r.t.Helper()
 	stdout, err := r.upgrade(values, flags...)
-	check(r.t, err)
+	must.Succeed(r.t, err)
 	return stdout
 }
 
@@ -165,8 +167,8 @@ func scaleDown(r rollout) {
 	r.accepts("replicaCount=1", "--dry-run=server")
 
 	// Members remain members while they are stopped.
-	check(r.t, r.api.call(http.MethodPatch, r.path("pods/slim-control-1/status"), `{"status": {"containerStatuses": null}}`))
-	check(r.t, r.api.call(http.MethodPatch, r.path("pods/slim-control-2/status"), `{"status": {"containerStatuses": null}}`))
+	must.Succeed(r.t, r.api.call(http.MethodPatch, r.path("pods/slim-control-1/status"), `{"status": {"containerStatuses": null}}`))
+	must.Succeed(r.t, r.api.call(http.MethodPatch, r.path("pods/slim-control-2/status"), `{"status": {"containerStatuses": null}}`))
 	r.refuses("replicaCount=0,recovery.replica=slim-control-0", "the pod slim-control-0 still exists")
 	r.accepts("replicaCount=0")
 	r.awaitSet("replicas", "0")
@@ -179,8 +181,8 @@ func (r rollout) deleteClaims(pods ...int) {
 	r.t.Helper()
 	for _, n := range pods {
 		claim := r.path(fmt.Sprint("persistentvolumeclaims/data-slim-control-", n))
-		check(r.t, r.api.call(http.MethodPatch, claim, `{"metadata": {"finalizers": null}}`))
-		check(r.t, r.api.call(http.MethodDelete, claim, ""))
+		must.Succeed(r.t, r.api.call(http.MethodPatch, claim, `{"metadata": {"finalizers": null}}`))
+		must.Succeed(r.t, r.api.call(http.MethodDelete, claim, ""))
 	}
 }
 
@@ -213,7 +215,7 @@ func shrinkWhatNeverRan(r rollout) {
 // checkBeforeTheUpgrade runs the command of the hook on its file.
 func checkBeforeTheUpgrade(r rollout) {
 	t := r.t
-	check(t, r.api.call(http.MethodPost, r.path("pods/slim-control-0/binding"), "{metadata: {name: slim-control-0}, target: {name: machine}}"))
+	must.Succeed(t, r.api.call(http.MethodPost, r.path("pods/slim-control-0/binding"), "{metadata: {name: slim-control-0}, target: {name: machine}}"))
 	r.report(ready, ready, ready)
 	hooks := func(values string) objects {
 		var manifest string
@@ -224,7 +226,7 @@ func checkBeforeTheUpgrade(r rollout) {
 	}
 	rendered := hooks("config.sessions.departure_grace=5minutes")
 	pod := rendered["Pod/slim-control-preflight"]
-	check(t, r.api.validate(r.namespace, pod))
+	must.Succeed(t, r.api.validate(r.namespace, pod))
 	wantText(t, field(pod, "spec containers 0 args"), "[config check --config /etc/slim-cp/slim-cp.yaml]")
 	file := write(t, t.TempDir(), "slim-cp.yaml", field(rendered, "ConfigMap/"+field(pod, "spec volumes config configMap name")+" data slim-cp.yaml"))
 	_, err := try("env", "POD_NAME=slim-control-0", binaries.Path("slim-cp"), "config", "check", "--config", file)

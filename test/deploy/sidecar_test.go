@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // nodeChart has the parts of a rendered node chart that the patch relies on.
@@ -27,10 +28,10 @@ spec:
 func patchNodeChart(t *testing.T, api apiServer) {
 	t.Helper()
 	folder := t.TempDir()
-	check(t, os.CopyFS(folder, os.DirFS(root+"/deploy/node/kubernetes")))
+	must.Succeed(t, os.CopyFS(folder, os.DirFS(root+"/deploy/node/kubernetes")))
 	write(t, folder, "chart.yaml", nodeChart)
 	patched := parseObjects(t, run(t, "kubectl", "kustomize", folder))["Deployment/slim"]
-	check(t, api.validate(namespace, patched))
+	must.Succeed(t, api.validate(namespace, patched))
 	pod := at(patched, "spec template spec")
 	dir := field(pod, "containers slim volumeMounts sidecar-certificates mountPath")
 	wantText(t, field(pod, "initContainers slim-cp-sidecar args"), "--dir "+dir, "--listen 127.0.0.1:46360")
@@ -49,7 +50,7 @@ func mountSPIRE(t *testing.T, api apiServer, folder string) {
 	write(t, folder, "chart.yaml", strings.Replace(nodeChart, "volumes: [", "volumes: ["+volume, 1))
 	write(t, folder, "kustomization.yaml", strings.Replace(read(t, folder, "kustomization.yaml"), "# - ", "- ", 1))
 	patched := parseObjects(t, run(t, "kubectl", "kustomize", folder))["Deployment/slim"]
-	check(t, api.validate(namespace, patched))
+	must.Succeed(t, api.validate(namespace, patched))
 	wantText(t, field(patched, "spec template spec initContainers 0 volumeMounts spire-agent-socket mountPath"), "/tmp/spire-agent/public")
 }
 
@@ -60,7 +61,7 @@ func applyJoinedSite(t *testing.T, api apiServer) {
 		Group: "berlin", Secret: "secret", Addresses: []string{"cp.example.org:50052"}, Listen: "0.0.0.0:46357", Sidecar: "127.0.0.1:46360",
 		Kubernetes: true, Image: "registry.example.org:5000/slim-cp:1", External: "hub.example.org:443", LinkListen: "127.0.0.1:46358",
 	}.Files()
-	check(t, err)
+	must.Succeed(t, err)
 	folder := t.TempDir()
 	for name, content := range files {
 		write(t, folder, name, string(content))
@@ -68,7 +69,7 @@ func applyJoinedSite(t *testing.T, api apiServer) {
 	write(t, folder, "chart.yaml", nodeChart)
 	objects := parseObjects(t, run(t, "kubectl", "kustomize", folder))
 	for _, name := range []string{"Deployment/slim", "Secret/slim-site", "Secret/slim-cp-sidecar", "Service/slim-links"} {
-		check(t, api.validate(namespace, objects[name]))
+		must.Succeed(t, api.validate(namespace, objects[name]))
 	}
 	wantText(t, field(objects["Deployment/slim"], "spec template spec initContainers 0 image"), "registry.example.org:5000/slim-cp:1")
 }

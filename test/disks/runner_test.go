@@ -30,10 +30,10 @@ type testCase struct {
 
 // runner runs cases side by side, and counts their outcomes.
 type runner struct {
-	t             *testing.T
-	seed          uint64
-	target, flags string // the command that repeats the run
-	lanes         []*lane
+	t     *testing.T
+	seed  uint64
+	flags string // those with which "make disks" repeats the run
+	lanes []*lane
 
 	mu       sync.Mutex
 	calls    map[*step]int // how many calls each step makes if nothing interrupts it
@@ -41,10 +41,10 @@ type runner struct {
 	failures []string
 }
 
-func newRunner(t *testing.T, seed uint64, target, flags string) *runner {
+func newRunner(t *testing.T, seed uint64, flags string) *runner {
 	t.Helper()
 	syncs.Require(t)
-	r := &runner{t: t, seed: seed, target: target, flags: flags, calls: map[*step]int{}, outcomes: map[string]int{}}
+	r := &runner{t: t, seed: seed, flags: flags, calls: map[*step]int{}, outcomes: map[string]int{}}
 	if *folder != "" {
 		r.flags += " -disks.binaries " + *folder
 	}
@@ -138,8 +138,8 @@ func (r *runner) record(c testCase, x *trial) {
 	if c.step != nil && x.cutAtCall > 0 {
 		flags += fmt.Sprint(" -disks.call ", x.cutAtCall)
 	}
-	report := fmt.Sprintf("%s: %s\n    %s\n    logs and disks: %s\n    repeat it: %s DISKS=%q",
-		c.name, strings.Join(x.notes, "; "), x.failure, x.folder, r.target, flags)
+	report := fmt.Sprintf("%s: %s\n    %s\n    logs and disks: %s\n    repeat it: make disks ARGS=%q",
+		c.name, strings.Join(x.notes, "; "), x.failure, x.folder, flags)
 	x.t.Log(report)
 	r.failures = append(r.failures, report)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // TestSample runs the aimed cases with a fixed seed.
-func TestSample(t *testing.T) { newRunner(t, 1, "make disks-ci", "").run(aimedCases()) }
+func TestSample(t *testing.T) { newRunner(t, 1, "-run Sample").run(aimedCases()) }
 
 // aimedCases aim at faults that a search could miss, and cut the power once in each other step.
 func aimedCases() []testCase {

@@ -14,7 +14,7 @@ func TestSearch(t *testing.T) {
 		*seed = 2 + rand.Uint64N(1<<32)
 	}
 	t.Logf("seed %d", *seed)
-	r := newRunner(t, *seed, "make disks", fmt.Sprintf("-disks.seed %d -disks.damages %d -disks.cuts %d", *seed, *damages, *cuts))
+	r := newRunner(t, *seed, fmt.Sprintf("-disks.seed %d -disks.damages %d -disks.cuts %d", *seed, *damages, *cuts))
 	cases := aimedCases()
 	for i := 1; i <= max(*damages, *cuts); i++ {
 		if name := fmt.Sprint("damage-", i); i <= *damages {

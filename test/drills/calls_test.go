@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -96,7 +97,7 @@ func BenchmarkCalls(b *testing.B) {
 		b.Fatalf("-calls.time: accepted is at most %v", maxCallTime)
 	}
 	wanted, err := regexp.Compile("^(" + strings.ReplaceAll(*callCells, ",", "|") + ")")
-	check(b, err)
+	must.Succeed(b, err)
 	prepare(b)
 	current := binaries
 	setups := []callSetup{withoutSidecars, defaultFiles, lowLatency}
@@ -170,7 +171,7 @@ func startCallLab(b *testing.B, setup callSetup, withSDK bool) *callLab {
 	agent := l.lab.spawn("agent", l.paris.command(python, "app.py", l.endpointAt(l.paris), "agent"))
 	server := l.startGuest(l.paris, "server")
 	l.caller = l.startGuest(l.berlin, "caller")
-	check(b, server.tell("serve")().err)
+	must.Succeed(b, server.tell("serve")().err)
 	agent.WaitStdout(b, "ready", setupTime)
 	if withSDK {
 		l.forkSDK(l.paris, sdkAgent, nil)
@@ -191,13 +192,13 @@ func (l *callLab) endpointAt(site *computer) string {
 func (l *callLab) startGuest(site *computer, name string) guest {
 	p := l.lab.spawn(name, site.command(python, "crowd.py", l.endpointAt(site)))
 	g := guest{newCrowd(l.lab, nil, p), name}
-	check(l.t, g.tell("start")().err)
+	must.Succeed(l.t, g.tell("start")().err)
 	return g
 }
 
 func (l *callLab) forkSDK(site *computer, name string, calls []sdkCall) {
 	line, err := json.Marshal(sdkApp{Name: name, Namespace: site.namespacePath(), Endpoint: l.endpointAt(site), Calls: calls})
-	check(l.t, err)
+	must.Succeed(l.t, err)
 	l.sdk.driver.WriteLine(l.t, string(line))
 }
 
@@ -231,10 +232,10 @@ func (l *callLab) roundTripToHub(site *computer) time.Duration {
 func (l *callLab) timeCrowdCalls(cell callCell) (took []time.Duration) {
 	answer := l.caller.tell(cell.kind.verb, cell.kind.server,
 		fmt.Sprint(1+minCalls), fmt.Sprint(callTime.Seconds()), fmt.Sprint(cell.pace.pause.Seconds()))()
-	check(l.t, answer.err)
+	must.Succeed(l.t, answer.err)
 	for word := range strings.FieldsSeq(answer.result) {
 		one, err := time.ParseDuration(word + "s")
-		check(l.t, err)
+		must.Succeed(l.t, err)
 		took = append(took, one)
 	}
 	return took

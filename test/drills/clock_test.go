@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // clock is the time of the programs that were started with its env. A nil clock is the true time.
@@ -21,8 +23,8 @@ type clock struct {
 
 func newClock(l *lab) *clock {
 	file, err := os.Create(filepath.Join(l.folder, "clock"))
-	check(l.t, err)
-	l.t.Cleanup(func() { check(l.t, file.Close()) })
+	must.Succeed(l.t, err)
+	l.t.Cleanup(func() { must.Succeed(l.t, file.Close()) })
 	c := &clock{t: l.t, library: filepath.Join(l.folder, "clock.so"), file: file}
 	if out, err := exec.CommandContext(l.t.Context(), "cc", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-o", c.library, "testdata/clock.c").CombinedOutput(); err != nil {
 		l.t.Fatalf("cc: %v\n%s", err, out)
@@ -41,5 +43,5 @@ func (c *clock) env() []string {
 
 func (c *clock) setAhead(by time.Duration) {
 	_, err := c.file.WriteAt(binary.NativeEndian.AppendUint64(nil, uint64(by/time.Second)), 0)
-	check(c.t, err)
+	must.Succeed(c.t, err)
 }

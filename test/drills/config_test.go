@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // The ports are those of the files in deploy/, moved below the range that clients get.
@@ -34,24 +36,24 @@ func at(value any, path ...any) object {
 // shipped returns a file of deploy/ with the ports and paths of the lab.
 func (l *lab) shipped(path string) string {
 	text, err := os.ReadFile(filepath.Join("..", "..", "deploy", path))
-	check(l.t, err)
+	must.Succeed(l.t, err)
 	return strings.NewReplacer("5005", "2005", "4635", "2635", "4636", "2636", "/etc/slim", l.ca.Path("")).Replace(string(text))
 }
 
 func (l *lab) parse(text string) (document object) {
-	check(l.t, yaml.Unmarshal([]byte(text), &document))
+	must.Succeed(l.t, yaml.Unmarshal([]byte(text), &document))
 	return document
 }
 
 func (l *lab) render(document object) string {
 	text, err := yaml.Marshal(document)
-	check(l.t, err)
+	must.Succeed(l.t, err)
 	return string(text)
 }
 
 func (l *lab) write(name, text string) string {
 	path := filepath.Join(l.folder, name)
-	check(l.t, os.WriteFile(path, []byte(text), 0o600))
+	must.Succeed(l.t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // oneHub is twoHubs without the standby.
@@ -41,7 +43,7 @@ func (l *lab) argsOfCopy(hub *machine, args []string) []string {
 	args = slices.Clone(args)
 	file := &args[len(args)-1]
 	text, err := os.ReadFile(*file)
-	check(l.t, err)
+	must.Succeed(l.t, err)
 	*file = l.write("copy-of-"+filepath.Base(*file), strings.ReplaceAll(string(text), hub.sidecar.name, "copy-sidecar"))
 	args[slices.Index(args, filepath.Join(l.folder, hub.name+".hosts"))] = filepath.Join(l.folder, "b1.hosts")
 	return args

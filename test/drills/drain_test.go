@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // spokes are the ten groups that group a is linked with.
@@ -41,7 +43,7 @@ func drainDrill(name string, fleet layout, wanted time.Duration, changeLeader fu
 				l.t.Fatal("the drain was over before the leader changed")
 			}
 			changeLeader(l)
-			check(l.t, <-ended)
+			must.Succeed(l.t, <-ended)
 			if left := linksAt(l, drained(l)); left > 0 {
 				l.t.Fatalf("%d links are left\n%s", left, l.state())
 			}

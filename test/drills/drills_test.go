@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -58,7 +59,7 @@ func TestDrills(t *testing.T) {
 				continue
 			}
 			weight := int64(min(max(len(strings.Fields(v.talk)), 1), *parallel))
-			check(t, pairs.Acquire(t.Context(), weight))
+			must.Succeed(t, pairs.Acquire(t.Context(), weight))
 			running.Go(func() {
 				defer pairs.Release(weight)
 				t.Run(v.String(), func(t *testing.T) {
@@ -77,7 +78,7 @@ func TestDrills(t *testing.T) {
 	for _, v := range selected {
 		fmt.Fprintf(table, "%v\t%d\t%s\n", v, len(results[v.String()]), v.row(results[v.String()]))
 	}
-	check(t, table.Flush())
+	must.Succeed(t, table.Flush())
 }
 
 // selectDrills returns the drills that the flags select.
@@ -88,7 +89,7 @@ func selectDrills(t *testing.T) (selected []variant) {
 	all := variants()
 	for word := range strings.SplitSeq(*rows, ",") {
 		pattern, err := regexp.Compile(`^(` + word + `)\b`)
-		check(t, err)
+		must.Succeed(t, err)
 		before := len(selected)
 		all = slices.DeleteFunc(all, func(v variant) bool {
 			if pattern.MatchString(v.String()) {
@@ -115,11 +116,11 @@ func prepare(t testing.TB) {
 	} else {
 		_, err = os.Stat(filepath.Join(*other, "slim-cp"))
 	}
-	check(t, err)
+	must.Succeed(t, err)
 	// The hosts of a lab reach only each other.
 	for _, variable := range os.Environ() {
 		if name, _, _ := strings.Cut(variable, "="); strings.HasSuffix(strings.ToLower(name), "_proxy") {
-			check(t, os.Unsetenv(name))
+			must.Succeed(t, os.Unsetenv(name))
 		}
 	}
 }

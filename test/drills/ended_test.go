@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/observer"
 )
 
@@ -49,7 +50,7 @@ func BenchmarkEndedChannels(b *testing.B) {
 	count := max(*endedCount/stages, 1)
 	for stage := range stages {
 		ofNode, ofLeader := gateway.ProcessorSeconds(b), leader.ProcessorSeconds(b)
-		check(b, l.repeat(count, 2*atOnce, func(number int) error {
+		must.Succeed(b, l.repeat(count, 2*atOnce, func(number int) error {
 			return withChannel(fmt.Sprint("room", stage*count+number), gateway, func(c *channel) error { return c.gather(sibling, far) })
 		}))
 		each := 1000 / float64(count)
@@ -73,7 +74,7 @@ func (l *lab) roundTrip() (sum time.Duration) {
 func (l *lab) timeRouteList(r, n *machine) (entries, overLink int, took time.Duration) {
 	connection, err := grpc.NewClient(l.socket(r), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(64<<20)))
-	check(l.t, err)
+	must.Succeed(l.t, err)
 	defer connection.Close()
 	ctx, cancel := context.WithTimeout(l.t.Context(), setupTime)
 	defer cancel()
@@ -82,7 +83,7 @@ func (l *lab) timeRouteList(r, n *machine) (entries, overLink int, took time.Dur
 	for range 5 {
 		began := time.Now()
 		list, err = observer.New(connection).NodeRoutes(ctx, n.id())
-		check(l.t, err)
+		must.Succeed(l.t, err)
 		took = min(took, time.Since(began))
 	}
 	remote := where(list, func(entry *controllerpb.RouteEntry) bool {
@@ -111,10 +112,10 @@ func (l *lab) adminPage(r *machine, path string) string {
 	}
 	client := http.Client{Timeout: setupTime, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 	response, err := client.Get("http://localhost" + path)
-	check(l.t, err)
+	must.Succeed(l.t, err)
 	defer response.Body.Close()
 	page, err := io.ReadAll(response.Body)
-	check(l.t, err)
+	must.Succeed(l.t, err)
 	if response.StatusCode != http.StatusOK {
 		l.t.Fatalf("%s of %s: %s: %.200s", path, r.name, response.Status, page)
 	}

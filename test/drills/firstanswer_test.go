@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -89,11 +90,11 @@ func timeFirstAnswers(b *testing.B) (answers []firstAnswer) {
 	for number, call := range slices.Repeat(firstCalls, firstAnswerClients) {
 		client := guest{site.crowd, fmt.Sprint("client", number)}
 		answer := client.tell(call.verb, call.server)()
-		check(b, answer.err)
+		must.Succeed(b, answer.err)
 		took, err := time.ParseDuration(answer.result + "s")
-		check(b, err)
+		must.Succeed(b, err)
 		answers = append(answers, firstAnswer{call.name, took})
-		check(b, client.tell("quit")().err)
+		must.Succeed(b, client.tell("quit")().err)
 	}
 	return answers
 }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/page"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
@@ -192,7 +193,7 @@ func (g *guideLab) replaceComputer(old *computer) *computer {
 	for _, unit := range old.units {
 		unit.Kill(g.t)
 	}
-	check(g.t, os.RemoveAll(old.disk))
+	must.Succeed(g.t, os.RemoveAll(old.disk))
 	// The file is mounted in running programs, so it is changed in place.
 	g.shell(g.desk, fmt.Sprintf(`others=$(grep -v ' %s.example.org$' /etc/hosts); echo "$others" > /etc/hosts`, old.name))
 	return g.addComputer(old.name, 0)
@@ -203,7 +204,7 @@ func (g *guideLab) startUnit(c *computer, unit string) {
 	file := g.unitFile(unit)
 	socket := filepath.Join(g.lab.folder, fmt.Sprint("notify-", len(g.programs)))
 	notices, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket})
-	check(g.t, err)
+	must.Succeed(g.t, err)
 	defer notices.Close()
 	script := fmt.Sprintf("export STATE_DIRECTORY=/var/lib/%s\nmkdir -p -m 700 $STATE_DIRECTORY\n", unit)
 	if dir := runtimeDir.FindStringSubmatch(file); dir != nil {
@@ -223,9 +224,9 @@ func (g *guideLab) startUnit(c *computer, unit string) {
 	c.units[unit] = g.lab.spawn(c.name+"-"+unit, c.script(script+execStart.FindStringSubmatch(file)[1]))
 	g.programs = append(g.programs, c.units[unit])
 	if awaited {
-		check(g.t, notices.SetDeadline(time.Now().Add(setupTime)))
+		must.Succeed(g.t, notices.SetDeadline(time.Now().Add(setupTime)))
 		_, err = notices.Read(make([]byte, 1024))
-		check(g.t, err)
+		must.Succeed(g.t, err)
 	}
 }
 
@@ -258,7 +259,7 @@ func (g *guideLab) unitFile(unit string) string {
 
 func (g *guideLab) read(path string) string {
 	content, err := os.ReadFile(path)
-	check(g.t, err)
+	must.Succeed(g.t, err)
 	return string(content)
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
@@ -78,7 +79,7 @@ func (g *guideLab) expectLockedOut(operator string) {
 func (g *guideLab) renewCertificates() {
 	serial := func(replica *computer) string {
 		conn := g.dialTLS(g.desk, replica, guideSouthboundPort, "")
-		check(g.t, greet(conn))
+		must.Succeed(g.t, greet(conn))
 		return conn.ConnectionState().PeerCertificates[0].SerialNumber.String()
 	}
 	before := map[*computer]string{}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/page"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
@@ -73,7 +74,7 @@ func (g *guideLab) expectMulticast(tenant *computer, hubs ...*computer) {
 		g.lab.serveAt(crowdAt(hub), servers[len(servers)-1])
 	}
 	client, called := guest{crowdAt(tenant).crowd, tenant.name + "/app/multicaster"}, strings.Join(servers, " ")
-	check(g.t, cmp.Or(client.tell("start")().err, client.tell("idle", "1")().err, client.tell("dial", called)().err))
+	must.Succeed(g.t, cmp.Or(client.tell("start")().err, client.tell("idle", "1")().err, client.tell("dial", called)().err))
 	g.await("the answers to a multicast call", func() bool { return client.tell("multicast", "hello")().result == called })
 }
 

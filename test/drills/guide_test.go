@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/page"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
@@ -149,12 +150,12 @@ func (g *guideLab) dialTLS(from, to *computer, port uint16, stem string) *tls.Co
 	config := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}}
 	if stem != "" {
 		pair, err := tls.LoadX509KeyPair(stem+".pem", stem+".key")
-		check(g.t, err)
+		must.Succeed(g.t, err)
 		config.Certificates = []tls.Certificate{pair}
 	}
 	conn, err := from.dial(netip.AddrPortFrom(to.address, port))
-	check(g.t, err)
-	check(g.t, conn.SetDeadline(time.Now().Add(setupTime)))
+	must.Succeed(g.t, err)
+	must.Succeed(g.t, conn.SetDeadline(time.Now().Add(setupTime)))
 	return tls.Client(conn, config)
 }
 
@@ -178,7 +179,7 @@ func (g *guideLab) expectRefusal(from, hub *computer, stem string) {
 }
 
 func (g *guideLab) refuseStrangers(hub, neighbour *computer) {
-	check(g.t, greet(g.dialTLS(neighbour, hub, guideLinkPort, neighbour.linkKey())))
+	must.Succeed(g.t, greet(g.dialTLS(neighbour, hub, guideLinkPort, neighbour.linkKey())))
 	stranger := g.addComputer("stranger", 1)
 	g.expectRefusal(stranger, hub, "")
 	g.expectRefusal(stranger, hub, g.cluster[0].path("etc/slim-cp/server")) // The sites trust its CA.

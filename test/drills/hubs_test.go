@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -58,7 +59,7 @@ func loadCarrier(l *lab) {
 	l.startCrowds(hub)
 	l.serveAt(hub, "sink")
 	for range 30 {
-		check(l.t, l.repeat(4, 4, func(number int) error {
+		must.Succeed(l.t, l.repeat(4, 4, func(number int) error {
 			client := guest{hub.crowd, fmt.Sprint("load", number)}
 			defer func() { client.tell("quit") }()
 			return cmp.Or(client.tell("start")().err, client.tell("flood", "sink", "10")().err)

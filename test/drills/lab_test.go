@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
@@ -71,28 +72,15 @@ func (m *machine) group() string { return cmp.Or(m.longGroup, m.name[:1]) }
 
 func (m *machine) id() string { return m.group() + "/" + m.name }
 
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // poll reports whether a condition came to hold in time.
 func poll(within time.Duration, holds func() bool) bool {
-	tick := time.Tick(200 * time.Millisecond)
-	for end := time.Now().Add(within); !holds(); <-tick {
-		if time.Now().After(end) {
-			return false
-		}
-	}
-	return true
+	return must.Wait{Timeout: within, Interval: 200 * time.Millisecond}.Holds(holds)
 }
 
 func newLab(t testing.TB, v variant) *lab {
 	folder, err := os.MkdirTemp("", "drill") //nolint:usetesting // The path of a socket must be short.
-	check(t, err)
-	t.Cleanup(func() { check(t, os.RemoveAll(folder)) })
+	must.Succeed(t, err)
+	t.Cleanup(func() { must.Succeed(t, os.RemoveAll(folder)) })
 	return &lab{variant: v, t: t, folder: folder, ca: authority.New(t), net: newNetwork(t), traffic: traffic{flows: map[string]*flow{}}}
 }
 
@@ -255,8 +243,8 @@ var stallLine = regexp.MustCompile(`.*(a group does not take its messages|the me
 // keep saves a text beyond the test, if -drills.logs asks for that or the test has failed.
 func (l *lab) keep(name, text string) {
 	if *logs != "" || l.t.Failed() {
-		check(l.t, os.MkdirAll(l.kept(), 0o755))
-		check(l.t, os.WriteFile(filepath.Join(l.kept(), name), []byte(text), 0o644))
+		must.Succeed(l.t, os.MkdirAll(l.kept(), 0o755))
+		must.Succeed(l.t, os.WriteFile(filepath.Join(l.kept(), name), []byte(text), 0o644))
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -56,7 +57,7 @@ func (n *network) saturate(a, b *host) {
 	const streams = 4
 	at := netip.AddrPortFrom(b.address, 20100)
 	var listener net.Listener
-	check(n.t, visit(func() (err error) {
+	must.Succeed(n.t, visit(func() (err error) {
 		if err = unix.Setns(int(b.namespace.Fd()), unix.CLONE_NEWNET); err == nil {
 			listener, err = net.Listen("tcp", at.String())
 		}
@@ -66,9 +67,9 @@ func (n *network) saturate(a, b *host) {
 	var ends []net.Conn
 	for range streams {
 		near, err := a.dial(at)
-		check(n.t, err)
+		must.Succeed(n.t, err)
 		far, err := listener.Accept()
-		check(n.t, err)
+		must.Succeed(n.t, err)
 		ends = append(ends, near, far)
 	}
 	for _, end := range ends {

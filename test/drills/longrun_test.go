@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
@@ -128,7 +129,7 @@ func (f *oldFleet) startVisits(nodes []*machine) (stop func()) {
 func (f *oldFleet) logUsage() {
 	usage := func(c *computer, unit, metrics string) string {
 		files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", c.units[unit].Pid()))
-		check(f.t, err)
+		must.Succeed(f.t, err)
 		resident, _ := c.units[unit].Megabytes(f.t)
 		text := fmt.Sprintf("%.0f MB resident, %d files", resident, len(files))
 		if metrics == "" {

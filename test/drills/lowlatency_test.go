@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -85,7 +86,7 @@ func (g *guideLab) expectTunnel(site *computer) {
 // A capability lets it read this checkout, but not write to the socket.
 func (g *guideLab) startAppOfAnotherUser(c *computer, name string) *process.Process {
 	here, err := os.Getwd()
-	check(g.t, err)
+	must.Succeed(g.t, err)
 	const asNobody = "setpriv --reuid 65534 --regid 65534 --clear-groups --inh-caps +dac_read_search --ambient-caps +dac_read_search"
 	p := g.lab.spawn("app-"+name, c.script(fmt.Sprintf("cd %q; exec %s %s app.py %s %s", here, asNobody, python, guideSocket, name)))
 	p.WaitStdout(g.t, "ready", setupTime)

@@ -16,6 +16,7 @@ import (
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/findings"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -107,7 +108,7 @@ func (n *nemesis) judge() {
 // must begin after the quiet time, and the first within the bound.
 func (n *nemesis) expectExplained(quiet, bound time.Duration) findings.List {
 	connection, err := grpc.NewClient(n.socket(n.witness), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	check(n.t, err)
+	must.Succeed(n.t, err)
 	defer connection.Close()
 	start := time.Now()
 	claims := newClaims(start)

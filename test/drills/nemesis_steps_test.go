@@ -19,7 +19,7 @@ type step struct {
 }
 
 // steps holds all that a seed of TestNemesis can do.
-// A change of this table gives every seed other steps, also the one of "make nemesis-ci".
+// A change of this table gives every seed other steps, also the one of .ci/run.
 var steps = []step{
 	{2, func(n *nemesis) bool { return n.loseNode(killed) }},
 	{2, func(n *nemesis) bool { return n.loseNode(stopped) }},

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -97,7 +98,7 @@ func runSeeds(t *testing.T, kind scenario) {
 			return nil
 		})
 	}
-	check(t, running.Wait())
+	must.Succeed(t, running.Wait())
 }
 
 func runSeed(t *testing.T, kind scenario, seed uint64) {
@@ -114,7 +115,7 @@ func runSeed(t *testing.T, kind scenario, seed uint64) {
 		n.keep("steps.txt", story+"\n")
 		t.Log("\n" + story)
 		if t.Failed() {
-			t.Logf("The logs are in %s. To repeat it: make nemesis NEMESIS='-test.run ^%s$$ -nemesis.seed %d -nemesis.before=%s'",
+			t.Logf("The logs are in %s. To repeat it: make nemesis ARGS='-test.run ^%s$$ -nemesis.seed %d -nemesis.before=%s'",
 				n.kept(), path.Dir(t.Name()), seed, *earlier)
 		}
 	})

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // delays are the times that a packet takes from one site to another. The last two are those of a slow
@@ -101,7 +103,7 @@ func (n *network) add(site int) *host {
 	if err := visit(h.create); err != nil {
 		n.t.Fatalf("make a network namespace, which needs root: %v", err)
 	}
-	n.t.Cleanup(func() { check(n.t, errors.Join(h.device.Close(), h.namespace.Close())) })
+	n.t.Cleanup(func() { must.Succeed(n.t, errors.Join(h.device.Close(), h.namespace.Close())) })
 	// Without a subnet the resolver keeps the order of the addresses behind a name.
 	h.run(n.t, "sh", "-ec", fmt.Sprintf("ip link set lo up; ip addr add %s/32 dev tun0; ip link set tun0 up; ip route add default dev tun0", h.address))
 	go func() {

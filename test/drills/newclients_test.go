@@ -13,6 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -76,7 +77,7 @@ func slowestFirstReply(b *testing.B, fault func(*lab, *machine)) time.Duration {
 		client.tell("quit")
 		return reply
 	}
-	check(b, knock(0)().err)
+	must.Succeed(b, knock(0)().err)
 
 	leader, began := l.replicas[l.replicaOf(site)], time.Now()
 	fault(l, leader)

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 const (
@@ -79,10 +81,10 @@ func (l *lab) startKubernetes(group string) {
 func (l *lab) serveSlice(pods []*machine, port int) string {
 	l.slice = &endpointSlice{port: port, pods: pods, version: 1, changed: make(chan struct{})}
 	listener, err := l.net.add(pods[0].site).listen(apiPort)
-	check(l.t, err)
+	must.Succeed(l.t, err)
 	server := &http.Server{Handler: l.slice, ReadHeaderTimeout: setupTime}
 	go func() { _ = server.Serve(listener) }() // It returns an error when it is closed.
-	l.t.Cleanup(func() { check(l.t, server.Close()) })
+	l.t.Cleanup(func() { must.Succeed(l.t, server.Close()) })
 	return "KUBECONFIG=" + l.write("kubeconfig-"+pods[0].name, fmt.Sprintf(`
 apiVersion: v1
 kind: Config

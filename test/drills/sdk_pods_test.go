@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -105,8 +106,8 @@ func (l *sdkLab) interruptBusyChannel() {
 	var pins []time.Duration
 	for i := range channels {
 		c := openChannel(fmt.Sprint("busy", i), far)
-		check(l.t, c.gather(pod))
-		busy, pins = append(busy, c), append(pins, l.gapOf(c, func() { check(l.t, c.join(gateway)().err) }))
+		must.Succeed(l.t, c.gather(pod))
+		busy, pins = append(busy, c), append(pins, l.gapOf(c, func() { must.Succeed(l.t, c.join(gateway)().err) }))
 	}
 	hub := l.gateway("h")
 	move := l.gapOf(busy[0], func() { l.must("node", "drain", hub.id(), "--timeout", "1m") })
@@ -118,7 +119,7 @@ func (l *sdkLab) interruptBusyChannel() {
 		l.t.Errorf("a pin takes %v, and a move only %v", median, move)
 	}
 
-	check(l.t, busy[1].remove(2)().err) // The next leader cannot know that the routes of this channel are pinned.
+	must.Succeed(l.t, busy[1].remove(2)().err) // The next leader cannot know that the routes of this channel are pinned.
 	transferLeader(l.lab)
 	l.awaitFleet()
 	dials := l.dialsOf("c")
@@ -126,8 +127,8 @@ func (l *sdkLab) interruptBusyChannel() {
 	l.await("a new link with the spare", func() bool { return l.dialsOf("c") > dials })
 	l.awaitFleet()
 	for _, c := range busy {
-		check(l.t, c.converse(spreadTime))
-		check(l.t, c.moderator().tell("close")().err)
+		must.Succeed(l.t, c.converse(spreadTime))
+		must.Succeed(l.t, c.moderator().tell("close")().err)
 	}
 	l.expectNoRouteOf(regexp.MustCompile(`/busy\d+/`))
 }
@@ -167,7 +168,7 @@ func (l *sdkLab) gapOf(c *channel, work func()) (longest time.Duration) {
 		l.awaitFleet()
 	}()
 	times := append(<-spoken, time.Now())
-	check(l.t, c.converse(spreadTime)) // Messages keep their order, so all that will arrive has arrived.
+	must.Succeed(l.t, c.converse(spreadTime)) // Messages keep their order, so all that will arrive has arrived.
 	for number, firstMissed := 0, 0; number < len(times)-1; number++ {
 		if c.moderator().hasHeard(text(number)) {
 			firstMissed = number + 1

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -155,7 +156,7 @@ func (l *sdkLab) fork(group, name string, calls ...sdkCall) {
 
 func (l *sdkLab) forkAt(n *machine, name string, calls ...sdkCall) {
 	line, err := json.Marshal(sdkApp{Name: name, Namespace: n.namespacePath(), Calls: calls})
-	check(l.t, err)
+	must.Succeed(l.t, err)
 	l.driver.WriteLine(l.t, string(line))
 }
 
@@ -221,7 +222,7 @@ func (l *sdkLab) resultsOf(clients string) (results []sdkResult) {
 	for _, line := range l.driver.Lines() {
 		if text, isResult := strings.CutPrefix(line.Text, "called "); isResult {
 			var r sdkResult
-			check(l.t, json.Unmarshal([]byte(text), &r))
+			must.Succeed(l.t, json.Unmarshal([]byte(text), &r))
 			results = append(results, r)
 		}
 	}

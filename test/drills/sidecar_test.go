@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -111,7 +112,7 @@ func restartSidecar(l *lab, n *machine) {
 // replicaOf returns the index of the replica that has a node's stream. A sidecar picks any.
 func (l *lab) replicaOf(n *machine) int {
 	var info struct{ Replica string }
-	check(l.t, json.Unmarshal([]byte(l.must("node", "show", n.id(), "-o", "json")), &info))
+	must.Succeed(l.t, json.Unmarshal([]byte(l.must("node", "show", n.id(), "-o", "json")), &info))
 	return slices.IndexFunc(l.replicas, func(r *machine) bool { return r.name == info.Replica })
 }
 

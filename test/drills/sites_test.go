@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/page"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
@@ -127,8 +128,8 @@ func (s *site) stop(t *testing.T) {
 
 func startSiteLab(t *testing.T, topology string) *lab {
 	folder, err := os.MkdirTemp("", "site") //nolint:usetesting // The path of a socket must be short.
-	check(t, err)
-	t.Cleanup(func() { check(t, os.RemoveAll(folder)) })
+	must.Succeed(t, err)
+	t.Cleanup(func() { must.Succeed(t, os.RemoveAll(folder)) })
 	l := &lab{t: t, folder: folder, ca: authority.New(t), net: newNetwork(t)}
 	l.startReplicas()
 	l.must("topology", "apply", l.write("fleet.yaml", "topology: {"+topology+"}"))
@@ -137,7 +138,7 @@ func startSiteLab(t *testing.T, topology string) *lab {
 		hosts += fmt.Sprintln(r.address, "slim-cp.example.org")
 	}
 	l.write("hosts", hosts)
-	check(t, os.Symlink(l.ca.CA(), filepath.Join(folder, "ca.pem")))
+	must.Succeed(t, os.Symlink(l.ca.CA(), filepath.Join(folder, "ca.pem")))
 	l.installNode()
 	return l
 }
@@ -145,12 +146,12 @@ func startSiteLab(t *testing.T, topology string) *lab {
 // installNode writes a stand-in for upstream's program, whose node the bindings contain.
 func (l *lab) installNode() {
 	here, err := os.Getwd()
-	check(l.t, err)
+	must.Succeed(l.t, err)
 	script := fmt.Sprintf("#!/bin/sh\nexec '%s/%s' '%[1]s/../interop/slim_node.py' \"$2\"\n", here, python)
 	if *upstreamNode != "" {
 		script = fmt.Sprintf("#!/bin/sh\nexec %q \"$@\"\n", *upstreamNode)
 	}
-	check(l.t, os.Chmod(l.write("slim", script), 0o700))
+	must.Succeed(l.t, os.Chmod(l.write("slim", script), 0o700))
 }
 
 // script returns the command line of a script at a site, or with nil at the operator's desk.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -57,7 +58,7 @@ func TestGuardRefusesNothingThatTheRulesAllow(t *testing.T) {
 	}
 	l.usePlatform("first", "h", "i")
 	for _, site := range []*machine{a, b, c} { // These go on through the faults.
-		check(t, guest{site.crowd, site.group() + "/app/steady"}.tell("keep_calling", "hub/api/chat")().err)
+		must.Succeed(t, guest{site.crowd, site.group() + "/app/steady"}.tell("keep_calling", "hub/api/chat")().err)
 	}
 	for _, hubs := range [][2]string{{"h", "i"}, {"i", "h"}} {
 		for _, fault := range []string{"reboot", "power"} {
@@ -91,7 +92,7 @@ func (l *lab) expectNoRefusal(nodes []*machine) {
 
 func (l *lab) serveAt(n *machine, name string) {
 	server := guest{n.crowd, name}
-	check(l.t, cmp.Or(server.tell("start")().err, server.tell("serve")().err))
+	must.Succeed(l.t, cmp.Or(server.tell("start")().err, server.tell("serve")().err))
 }
 
 func (l *lab) startPlatformAt(hub string) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
@@ -164,8 +165,8 @@ func TestReadinessNamesTheReason(t *testing.T) {
 // is sent to a peer only now and then.
 func wantDocumented(t *testing.T, replicas []*process.Replica) {
 	t.Helper()
-	page := must(os.ReadFile("../../docs/metrics.md"))
-	page = append(page, must(os.ReadFile("../../docs/internals/raft-metrics.md"))...)
+	page := must.Value(os.ReadFile("../../docs/metrics.md"))
+	page = append(page, must.Value(os.ReadFile("../../docs/internals/raft-metrics.md"))...)
 	var text strings.Builder
 	for _, r := range replicas {
 		s, _ := scrape.Get(t, r.Admin)

@@ -11,7 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -20,20 +21,7 @@ import (
 const clusterTime = 30 * time.Second
 
 // eventually polls a condition of other processes.
-func eventually(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(clusterTime)
-	defer deadline.Stop()
-	ticker := time.NewTicker(50 * time.Millisecond)
-	defer ticker.Stop()
-	for !condition() {
-		select {
-		case <-ticker.C:
-		case <-deadline.C:
-			t.Fatalf("not within %v: %s", clusterTime, what)
-		}
-	}
-}
+var eventually = must.Wait{Timeout: clusterTime, Interval: 50 * time.Millisecond}.UntilTrue
 
 // roles are the roles of all replicas by name.
 func roles(status *slimcppb.ClusterStatusResponse) map[string]slimcppb.ReplicaRole {

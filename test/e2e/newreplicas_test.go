@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/observer"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
@@ -66,8 +67,8 @@ func TestSiteFollowsTheMembersOfItsCluster(t *testing.T) {
 
 	// The cluster grows while the list cannot be written. Each replica names the sidecar, and its version.
 	saved := filepath.Join(site.dir, "replicas.json")
-	must(0, os.Remove(saved))
-	must(0, os.Mkdir(saved, 0o700))
+	must.Value(0, os.Remove(saved))
+	must.Value(0, os.Mkdir(saved, 0o700))
 	second, third := process.StartMember(t, binaries, advertising(t, "cp-2")), process.StartMember(t, binaries, advertising(t, "cp-3"))
 	for _, added := range []*process.Replica{second, third} {
 		added.MustOperate(t, "cluster", "join", first.Cluster)
@@ -79,7 +80,7 @@ func TestSiteFollowsTheMembersOfItsCluster(t *testing.T) {
 		waitSaid(t, replica, "node list -o wide", release, true)
 		waitSaid(t, replica, "node show a/n", "yes, version "+release, true)
 	}
-	must(0, os.Remove(saved))
+	must.Value(0, os.Remove(saved))
 	site.waitLearnt(t, first.Southbound, second.Southbound, third.Southbound)
 	waitSaid(t, third, "status", "cannot write", false)
 	snapshot := filepath.Join(t.TempDir(), "snapshot")

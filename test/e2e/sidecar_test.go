@@ -32,6 +32,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/test/compat/joined"
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/observer"
 	"github.com/slim-cp/slim-cp/test/rig/page"
 	"github.com/slim-cp/slim-cp/test/rig/process"
@@ -50,13 +51,6 @@ type heldNode struct {
 	*simulator.Node
 	sidecar            *process.Process
 	dir, listen, admin string
-}
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
 }
 
 func fileWith(tb testing.TB, text string) string {
@@ -98,7 +92,7 @@ func (n *heldNode) waitLog(tb testing.TB, text string) {
 // trust returns the settings of a client that believes the sidecar, and has no certificate.
 func (n *heldNode) trust() *tls.Config {
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(must(os.ReadFile(filepath.Join(n.dir, "ca.pem"))))
+	roots.AppendCertsFromPEM(must.Value(os.ReadFile(filepath.Join(n.dir, "ca.pem"))))
 	return &tls.Config{RootCAs: roots, NextProtos: []string{"h2"}}
 }
 
@@ -107,14 +101,14 @@ func startHeld(tb testing.TB, network *simulator.Network, group, settings string
 	n := &heldNode{dir: filepath.Join(tb.TempDir(), "dir"), listen: process.Loopback(process.FreePort(tb)), admin: process.Loopback(process.FreePort(tb))}
 	n.startSidecar(tb, settings)
 	security := n.trust()
-	security.Certificates = []tls.Certificate{must(tls.LoadX509KeyPair(filepath.Join(n.dir, "node.pem"), filepath.Join(n.dir, "node.key")))}
+	security.Certificates = []tls.Certificate{must.Value(tls.LoadX509KeyPair(filepath.Join(n.dir, "node.pem"), filepath.Join(n.dir, "node.key")))}
 	n.Node = startSimulated(tb, network, group, n.listen, security)
 	return n
 }
 
 func startSimulated(tb testing.TB, network *simulator.Network, group, server string, security *tls.Config) *simulator.Node {
 	tb.Helper()
-	node := must(network.NewNode(simulator.NodeOptions{
+	node := must.Value(network.NewNode(simulator.NodeOptions{
 		ID: "n", Group: group, Endpoint: group + ".internal:1", ExternalEndpoint: joined.ClosedEndpoint(group), Servers: []simulator.Server{{server}}, TLS: security,
 	}))
 	if err := node.Start(); err != nil {
@@ -138,15 +132,15 @@ func (n *heldNode) waitMetric(tb testing.TB, name string, want float64) {
 // that it replaces at each use.
 func startIssuer(t *testing.T) string {
 	t.Helper()
-	key := jose.JSONWebKey{Key: must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), KeyID: "1", Algorithm: "ES256"}
+	key := jose.JSONWebKey{Key: must.Value(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), KeyID: "1", Algorithm: "ES256"}
 	server := httptest.NewUnstartedServer(nil)
 	_ = server.Listener.Close()
-	server.Listener = must(net.Listen("tcp", process.Loopback(process.FreePort(t))))
+	server.Listener = must.Value(net.Listen("tcp", process.Loopback(process.FreePort(t))))
 	server.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		answer := map[string]any{"issuer": server.URL, "token_endpoint": server.URL + "/token", "jwks_uri": server.URL + "/keys", "keys": []any{key.Public()}}
 		if _, secret, _ := r.BasicAuth(); r.URL.Path == "/token" && (secret == "its-secret" || r.FormValue("refresh_token") == "first") {
 			claims := jwt.Claims{Issuer: server.URL, Subject: "site", Audience: []string{"slim-cp"}, Expiry: jwt.NewNumericDate(time.Now().Add(time.Hour))}
-			answer["access_token"] = must(jwt.Signed(must(jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, nil))).Claims(claims).Serialize())
+			answer["access_token"] = must.Value(jwt.Signed(must.Value(jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, nil))).Claims(claims).Serialize())
 			answer["expires_in"], answer["refresh_token"] = 3600, "second"
 		}
 		w.Header().Set("Content-Type", "application/json")
@@ -160,7 +154,7 @@ func startIssuer(t *testing.T) string {
 // startProxy runs an HTTP proxy that leads every tunnel to one address.
 func startProxy(t *testing.T, to *atomic.Pointer[process.Replica]) string {
 	t.Helper()
-	listener := must(net.Listen("tcp", process.Loopback(process.FreePort(t))))
+	listener := must.Value(net.Listen("tcp", process.Loopback(process.FreePort(t))))
 	server := &http.Server{ReadHeaderTimeout: sidecarWait, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		far, err := net.Dial("tcp", to.Load().Southbound)
 		if err != nil || r.Host != "slim-cp.invalid:1" || r.Header.Get("Proxy-Authorization") != "Basic dTpw" {
@@ -181,13 +175,13 @@ func startProxy(t *testing.T, to *atomic.Pointer[process.Replica]) string {
 func TestSidecarCanDoWhatANodeCan(t *testing.T) {
 	t.Parallel()
 	ca, issuer := authority.New(t), startIssuer(t)
-	own, socket := ca.Issue(t, "replica", "slim-cp.invalid"), filepath.Join(must(os.MkdirTemp("", "agent")), "s") //nolint:usetesting // The path of a socket must be short.
+	own, socket := ca.Issue(t, "replica", "slim-cp.invalid"), filepath.Join(must.Value(os.MkdirTemp("", "agent")), "s") //nolint:usetesting // The path of a socket must be short.
 	t.Cleanup(func() { _ = os.RemoveAll(filepath.Dir(socket)) })
 	domain := workloadapi.NewDomain(t, "berlin")
 	workloadapi.Start(t, socket, domain.SVID("/n", time.Hour), domain)
 	spire, trust := fmt.Sprintf("{type: spire, socket_path: %q}", socket), fmt.Sprintf("ca_source: {type: file, path: %q}", ca.CA())
 	hs256 := fmt.Sprintf("algorithm: HS256, format: pem, key: {data: %q}}}", sidecarSecret)
-	signed := must(jwt.Signed(must(jose.NewSigner(jose.SigningKey{Algorithm: jose.HS256, Key: []byte(sidecarSecret)}, nil))).
+	signed := must.Value(jwt.Signed(must.Value(jose.NewSigner(jose.SigningKey{Algorithm: jose.HS256, Key: []byte(sidecarSecret)}, nil))).
 		Claims(jwt.Claims{Subject: "site", Expiry: jwt.NewNumericDate(time.Now().Add(time.Hour))}).Serialize())
 	oidc, refresh := fmt.Sprintf("%s, auth: {type: oidc, issuer_url: %q, audience: slim-cp", plainTLS, issuer), fileWith(t, "first\n")
 	var behindProxy atomic.Pointer[process.Replica]
@@ -230,7 +224,7 @@ func TestSidecarCanDoWhatANodeCan(t *testing.T) {
 			}
 		})
 	}
-	if kept := string(must(os.ReadFile(refresh))); kept != "second" {
+	if kept := string(must.Value(os.ReadFile(refresh))); kept != "second" {
 		t.Errorf("the file of the refresh token holds %q", kept)
 	}
 }
@@ -275,7 +269,7 @@ func TestSidecarKeepsTheStreamThroughASlipAndNotThroughAnEviction(t *testing.T) 
 	a.waitLog(t, "the cluster refused the registration")
 	a.waitMetric(t, "attached", 0)
 	for _, path := range []string{"/livez", "/readyz"} {
-		if answer := must(http.Get("http://" + a.admin + path)); answer.Body.Close() != nil || answer.StatusCode != http.StatusOK {
+		if answer := must.Value(http.Get("http://" + a.admin + path)); answer.Body.Close() != nil || answer.StatusCode != http.StatusOK {
 			t.Errorf("%s of a sidecar that is alone: %s", path, answer.Status)
 		}
 	}
@@ -316,19 +310,19 @@ func TestSidecarServesOnlyItsNode(t *testing.T) {
 	stranger.Issue(t, "node")
 	for name, certificates := range map[string][]tls.Certificate{
 		"no certificate":      nil,
-		"another authority's": {must(tls.LoadX509KeyPair(stranger.Path("node.pem"), stranger.Path("node.key")))},
-		"the sidecar's own":   {must(tls.LoadX509KeyPair(filepath.Join(n.dir, "sidecar.pem"), filepath.Join(n.dir, "sidecar.key")))},
+		"another authority's": {must.Value(tls.LoadX509KeyPair(stranger.Path("node.pem"), stranger.Path("node.key")))},
+		"the sidecar's own":   {must.Value(tls.LoadX509KeyPair(filepath.Join(n.dir, "sidecar.pem"), filepath.Join(n.dir, "sidecar.key")))},
 	} {
 		security := n.trust()
 		security.Certificates = certificates
-		conn := must(tls.Dial("tcp", n.listen, security))
+		conn := must.Value(tls.Dial("tcp", n.listen, security))
 		if _, err := conn.Read(make([]byte, 1)); errors.Join(conn.Close(), err) == nil {
 			t.Errorf("a client with %s is served", name)
 		}
 	}
 	n.waitLog(t, "node.pem and node.key as its source")
-	for _, path := range append(must(filepath.Glob(n.dir+"/*")), n.dir) {
-		if mode := must(os.Stat(path)).Mode(); mode&0o077 != 0 {
+	for _, path := range append(must.Value(filepath.Glob(n.dir+"/*")), n.dir) {
+		if mode := must.Value(os.Stat(path)).Mode(); mode&0o077 != 0 {
 			t.Errorf("%s has the mode %v", path, mode)
 		}
 	}
@@ -377,7 +371,7 @@ func TestSidecarStartsWithTheFileOfItsPage(t *testing.T) {
 		Replace(page.Blocks(t, "sidecar.md")[0].Text)
 	n := &heldNode{dir: t.TempDir(), listen: process.Loopback(process.FreePort(t)), admin: process.Loopback(process.FreePort(t))}
 	n.startSidecar(t, text)
-	manual := string(must(os.ReadFile("../../docs/sidecar.md")))
+	manual := string(must.Value(os.ReadFile("../../docs/sidecar.md")))
 	all, _ := scrape.Get(t, n.admin)
 	for name := range all.Series {
 		if strings.HasPrefix(name, "slimcp_sidecar_") && !strings.Contains(manual, "`"+name+"`") {
@@ -417,7 +411,7 @@ func BenchmarkSidecar(b *testing.B) {
 	for range 10 {
 		r.MustOperate(b, "status", "--wait", "--timeout", "2m")
 		r.MustOperate(b, "route", "list", "-n", held.ID())
-		most = max(most, must(must(procfs.NewProc(held.sidecar.Pid())).NewStatus()).RssAnon)
+		most = max(most, must.Value(must.Value(procfs.NewProc(held.sidecar.Pid())).NewStatus()).RssAnon)
 	}
 	b.ReportMetric(float64(len(held.Table())), "routes")
 	b.ReportMetric(float64(most)/1e6, "anonymous-MB")

@@ -49,7 +49,7 @@ func TestDefaultOutputFitsATerminal(t *testing.T) {
 			t.Errorf("%s prints nothing: %s", command, stderr)
 		}
 		for line := range strings.SplitSeq(clusterID.ReplaceAllString(stdout, ""), "\n") {
-			// Sentences are wrapped only on a terminal, which package operator tests.
+			// Sentences are wrapped only on a terminal, which package cli tests.
 			isTable := strings.Contains(stdout, "\n  ---")
 			if isTable && utf8.RuneCountInString(line) > 100 || long.MatchString(line) {
 				t.Errorf("%s prints a line that is too long, or has a whole id or time:\n%s", command, line)

@@ -32,7 +32,7 @@ const (
 	chanceSeeds = 12
 )
 
-// TestSimulator takes real nodes and those of package dataplane through the same steps, and compares what a
+// TestSimulator takes real nodes and those of package simulator through the same steps, and compares what a
 // control plane sees after each. Nearly all tests of the reconciler rest on that agreement.
 func TestSimulator(t *testing.T) {
 	t.Parallel()

@@ -139,7 +139,7 @@ func awaitText(b *testing.B, p *process.Process, text string) {
 // BenchmarkUpstream compares slim-cp with upstream's control plane.
 func BenchmarkUpstream(b *testing.B) {
 	if *upstreamProgram == "" {
-		b.Skip(`"make bench-upstream" builds upstream's control plane, and runs this`)
+		b.Skip(`"make bench NAME=upstream" builds upstream's control plane, and runs this`)
 	}
 	compare(b, "restart", measureRestarts, upstreamInMemory, upstreamOnDisk, upstreamTuned, singleReplica, threeReplicas)
 	for _, size := range []struct{ groups, names int }{{5, 100}, {20, 1000}} {

@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -95,21 +96,21 @@ func startBerlin(r release, controller, ca string) string {
 	t := r.t
 	t.Helper()
 	folder := filepath.Join(r.folder, "berlin")
-	check(t, os.CopyFS(folder, os.DirFS(root+"/deploy/node/kubernetes")))
+	must.Succeed(t, os.CopyFS(folder, os.DirFS(root+"/deploy/node/kubernetes")))
 	var values struct {
 		Slim struct{ Config map[string]any }
 		Pod  struct {
 			Group int `yaml:"fsGroup"`
 		} `yaml:"podSecurityContext"`
 	}
-	check(t, yaml.Unmarshal([]byte(read(t, folder+"/values.yaml")), &values))
+	must.Succeed(t, yaml.Unmarshal([]byte(read(t, folder+"/values.yaml")), &values))
 	config, err := yaml.Marshal(values.Slim.Config)
-	check(t, err)
+	must.Succeed(t, err)
 	write(t, folder, "node.yaml", string(config))
 	write(t, folder, "sidecar.yaml", controller)
 
 	venv, err := filepath.EvalSymlinks(inProject(t, "test/interop/venv"))
-	check(t, err)
+	must.Succeed(t, err)
 	prefix := strings.TrimSpace(run(t, python, "-c", "import sys; print(sys.base_prefix)"))
 	script, mounts, volumes := inProject(t, nodeScript), "", ""
 	for path := range map[string]bool{"/usr": true, "/lib": true, "/lib64": true, prefix: true, venv: true, script: true} {

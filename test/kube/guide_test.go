@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // guided is the fleet that docs/kubernetes.md builds, seen from the operator's workstation.
@@ -231,7 +233,7 @@ func (g guided) regenerate(flags string) string {
 	var printed struct {
 		Steps []struct{ Commands []string }
 	}
-	check(g.t, json.Unmarshal([]byte(g.run("slim-cp config generate -o json "+flags)), &printed))
+	must.Succeed(g.t, json.Unmarshal([]byte(g.run("slim-cp config generate -o json "+flags)), &printed))
 	script := endingJobs
 	for _, step := range printed.Steps {
 		for _, command := range step.Commands {

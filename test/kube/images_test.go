@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // importImage makes an image like the product's, which has no shell and no tar, from programs and their libraries.
@@ -39,7 +40,7 @@ runpy.run_path("/slim_node.py")
 func importNodeImage(t *testing.T) {
 	t.Helper()
 	var values struct{ Node struct{ Image string } }
-	check(t, yaml.Unmarshal([]byte(read(t, root+"/deploy/helm/slim-site/values.yaml")), &values))
+	must.Succeed(t, yaml.Unmarshal([]byte(read(t, root+"/deploy/helm/slim-site/values.yaml")), &values))
 	if values.Node.Image != site.NodeImage {
 		t.Fatalf("the chart asks for the image %s, but upstream's is %s", values.Node.Image, site.NodeImage)
 	}
@@ -49,11 +50,11 @@ func importNodeImage(t *testing.T) {
 	files := t.TempDir()
 	modules := files + "/python/lib/" + filepath.Base(standard)
 	run(t, "install", "-D", python, files+"/python/bin/python")
-	check(t, os.MkdirAll(modules, 0o755))
+	must.Succeed(t, os.MkdirAll(modules, 0o755))
 	run(t, "bash", "-eo", "pipefail", "-c", `tar -C "$1" -c --exclude={site-packages,test,'config-*','*.opt-?.pyc'} . | tar -C "$2" -x`, "-", standard, modules)
 	run(t, "cp", "-r", bindings, modules)
 	run(t, "cp", nodeScript, files)
-	check(t, os.Chmod(write(t, files, "slim", nodeProgram), 0o755))
+	must.Succeed(t, os.Chmod(write(t, files, "slim", nodeProgram), 0o755))
 	folders := copyLibraries(t, files, append(strings.Fields(run(t, "find", modules, "-name", "*.so")), inProject(t, python))...)
 	importFolder(t, site.NodeImage, files, fmt.Sprintf(`"Env": ["PYTHONHOME=/python", "LD_LIBRARY_PATH=%s"]`, strings.Join(folders, ":")))
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 const (
@@ -40,7 +41,7 @@ func startLab(t *testing.T) {
 	startMachine(t, folder, kubeconfig)
 
 	sleep, err := exec.LookPath("sleep")
-	check(t, err)
+	must.Succeed(t, err)
 	importImage(t, pauseImage, `["sleep", "infinity"]`, sleep)
 	importImage(t, image+":lab", `["slim-cp"]`, inProject(t, "bin/slim-cp"), inProject(t, "bin/slim-node"))
 	run(t, "ctr", "--namespace", "k8s.io", "images", "tag", image+":lab", guideImage)
@@ -52,7 +53,7 @@ metadata: {name: folders, annotations: {storageclass.kubernetes.io/is-default-cl
 provisioner: kubernetes.io/no-provisioner`
 	for n := range volumes {
 		path := fmt.Sprint(folder, "/volume-", n)
-		check(t, os.Mkdir(path, 0o755))
+		must.Succeed(t, os.Mkdir(path, 0o755))
 		storage += fmt.Sprintf(`
 ---
 apiVersion: v1
@@ -80,18 +81,18 @@ func prepareMachine(t *testing.T, folder string) {
 			t.Fatalf("mount %s: %v", target, err)
 		}
 	}
-	check(t, syscall.Sethostname([]byte("lab")))
+	must.Succeed(t, syscall.Sethostname([]byte("lab")))
 	// Mounted anew, each hierarchy begins at the lab's own group.
-	check(t, syscall.Unmount("/sys/fs/cgroup", syscall.MNT_DETACH))
+	must.Succeed(t, syscall.Unmount("/sys/fs/cgroup", syscall.MNT_DETACH))
 	mount("groups", "/sys/fs/cgroup", "tmpfs", 0, "")
 	for controllers := range hierarchies() {
 		target := "/sys/fs/cgroup/" + strings.TrimPrefix(controllers, "name=")
-		check(t, os.Mkdir(target, 0o755))
+		must.Succeed(t, os.Mkdir(target, 0o755))
 		mount("groups", target, "cgroup", 0, strings.Replace(controllers, "name=", "none,name=", 1))
 	}
 	mount(write(t, folder, "resolv.conf", "nameserver "+machine+"\nsearch cluster.local\noptions ndots:5\n"), "/etc/resolv.conf", "", syscall.MS_BIND, "")
 	for _, path := range []string{"/run", "/var/lib", "/var/log"} {
-		check(t, os.MkdirAll(folder+path, 0o755))
+		must.Succeed(t, os.MkdirAll(folder+path, 0o755))
 		mount(folder+path, path, "", syscall.MS_BIND, "")
 	}
 	// These settings belong to no namespace. The kubelet finds the values that it wants in plain files.
@@ -126,7 +127,7 @@ clusters: [{name: lab, cluster: {server: "https://%s:6443", certificate-authorit
 users: [{name: lab, user: {client-certificate: %q, client-key: %q}}]
 contexts: [{name: lab, context: {cluster: lab, user: lab}}]
 current-context: lab`, machine, ca.CA(), ca.Path("admin.pem"), ca.Path("admin.key")))
-	check(t, os.Chmod(kubeconfig, 0o600))
+	must.Succeed(t, os.Chmod(kubeconfig, 0o600))
 	t.Setenv("KUBECONFIG", kubeconfig)
 	for _, variable := range []string{"KUBECACHEDIR", "HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"} {
 		t.Setenv(variable, folder+"/clients")
@@ -168,7 +169,7 @@ cni = {bin_dir = "/usr/lib/cni", conf_dir = %q}
 		return err
 	})
 	var files syscall.Rlimit
-	check(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files))
+	must.Succeed(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files))
 	start(t, "kubelet", "--kubeconfig", kubeconfig, "--node-ip", machine, "--config", write(t, folder, "kubelet.yaml", fmt.Sprintf(`
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -125,21 +126,11 @@ func removeGroup(group string) error {
 	})
 }
 
-func poll(condition func() error) error {
-	deadline, ticks := time.After(waitTime), time.Tick(time.Second)
-	for err := condition(); err != nil; err = condition() {
-		select {
-		case <-ticks:
-		case <-deadline:
-			return fmt.Errorf("after %v: %w", waitTime, err)
-		}
-	}
-	return nil
-}
+var poll = must.Wait{Timeout: waitTime, Interval: time.Second}.Poll
 
 func eventually(t *testing.T, condition func() error) {
 	t.Helper()
-	check(t, poll(condition))
+	must.Succeed(t, poll(condition))
 }
 
 // try runs a command in the project's root, and returns its standard output.
@@ -160,7 +151,7 @@ func try(command ...string) (string, error) {
 func run(t *testing.T, command ...string) string {
 	t.Helper()
 	stdout, err := try(command...)
-	check(t, err)
+	must.Succeed(t, err)
 	return stdout
 }
 
@@ -170,33 +161,26 @@ func start(t *testing.T, command ...string) *process.Process {
 	return process.Start(t, process.Spec{Name: filepath.Base(command[0]), Path: command[0], Args: command[1:], LogLines: 8})
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // inProject returns the absolute path of a file of the project.
 func inProject(t *testing.T, path string) string {
 	t.Helper()
 	absolute, err := filepath.Abs(filepath.Join(root, path))
-	check(t, err)
+	must.Succeed(t, err)
 	return absolute
 }
 
 func read(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	check(t, err)
+	must.Succeed(t, err)
 	return string(text)
 }
 
 func write(t *testing.T, folder, name, text string) string {
 	t.Helper()
 	file := filepath.Join(folder, name)
-	check(t, os.MkdirAll(filepath.Dir(file), 0o755))
-	check(t, os.WriteFile(file, []byte(text), 0o644))
+	must.Succeed(t, os.MkdirAll(filepath.Dir(file), 0o755))
+	must.Succeed(t, os.WriteFile(file, []byte(text), 0o644))
 	return file
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
@@ -34,8 +35,8 @@ func newWorkstation(t *testing.T, namespace string) release {
 	t.Helper()
 	r := release{t: t, namespace: namespace, folder: t.TempDir()}
 	r.kubeconfig = write(t, r.folder, "kubeconfig", read(t, os.Getenv("KUBECONFIG")))
-	check(t, os.Chmod(r.kubeconfig, 0o600))
-	check(t, os.Symlink(inProject(t, "deploy"), r.folder+"/deploy"))
+	must.Succeed(t, os.Chmod(r.kubeconfig, 0o600))
+	must.Succeed(t, os.Symlink(inProject(t, "deploy"), r.folder+"/deploy"))
 	r.run("kubectl config set-context --current --namespace " + namespace)
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -56,7 +57,7 @@ func (r release) try(script string) (string, error) {
 func (r release) run(script string) string {
 	r.t.Helper()
 	stdout, err := r.try(script)
-	check(r.t, err)
+	must.Succeed(r.t, err)
 	return stdout
 }
 

@@ -33,7 +33,7 @@ type idleCost struct{ seconds, bytes float64 }
 // BenchmarkIdle runs three idle replicas beside three idle members of etcd, both with mTLS between them.
 // The replicas have five simulated sites with 100 names, and etcd has no client. It reports the share of a
 // core and the bytes of all IP packets between the members, and their ratios to etcd's. With "-before DIR"
-// older binaries run beside them. It needs root, nft, and a network namespace of its own: "make bench-idle".
+// older binaries run beside them. It needs root, nft, and a network namespace of its own: "make bench NAME=idle".
 func BenchmarkIdle(b *testing.B) {
 	if interfaces, err := net.Interfaces(); err != nil || len(interfaces) != 1 {
 		b.Fatalf("the counters of packets need a network namespace with only loopback: %v, %v", interfaces, err)

@@ -1,5 +1,5 @@
 // Package scale measures what large fleets cost the replicas, which run as processes of
-// their own. "make bench-scale" runs it; with -before it measures other binaries in the
-// same run, and prints the ratios. "make soak" looks for leaks, and "make bench-links"
+// their own. "make bench NAME=scale" runs it; with -before it measures other binaries in the
+// same run, and prints the ratios. "make bench NAME=soak" looks for leaks, and "make bench NAME=links"
 // measures a hub's sidecar between real nodes.
 package scale

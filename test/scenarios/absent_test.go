@@ -6,7 +6,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/internal/simulator"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
@@ -55,7 +56,7 @@ func TestGatewayThatNobodyWatchesDepartsWithItsReplica(t *testing.T) {
 			twoByTwo(s)
 			gateway := s.gateway(c.group, c.peer)
 			s.cutOff(gateway)
-			pass(time.Second)
+			bubble.Pass(time.Second)
 			if !departed(s.World, gateway.ID()) {
 				t.Errorf("%s: the gateway has not departed", name)
 			}
@@ -90,7 +91,7 @@ func TestRoutesThatCannotBeDeletedOverADeadConnectionAreReported(t *testing.T) {
 		s.reconnect(b)
 		dead := s.Link("a", "b").ID
 		s.Network.Silence(dead)
-		pass(15 * time.Second)
+		bubble.Pass(15 * time.Second)
 		if stale := s.Record(b.ID()).StaleLinks; len(stale) != 1 || stale[0] != dead || s.Network.Share(b.ID(), world.Name("a/n")) != 0.5 {
 			t.Errorf("stale are %v, and %v", stale, s.arrive(b.ID(), "a/n"))
 		}
@@ -113,7 +114,7 @@ func TestUndeletableRouteOfAnEndedInstanceGoesAtOnceIfAnotherIsElsewhere(t *test
 		s.Settle()
 		s.reconnect(hub)
 		s.Network.Node("a/n").Withdraw(ended)
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		if left := s.Network.Leftovers(); len(left) > 0 {
 			t.Errorf("routes to the ended instance: %v", left)
 		}
@@ -127,12 +128,12 @@ func TestChannelNeverCirclesWhileItsTreeChanges(t *testing.T) {
 		s.addGroups(groups...)
 		for _, group := range groups {
 			s.Network.Node(group + "/n").Announce(channel)
-			pass(time.Second)
+			bubble.Pass(time.Second)
 		}
 		s.SetTopology(world.Segment("all", append(chain, "d~a")...))
 		var lost time.Duration
 		for range 5 * time.Second / sampleStep {
-			pass(sampleStep)
+			bubble.Pass(sampleStep)
 			delivery, err := s.Network.Deliver("c/n", channel)
 			if err != nil || delivery.Looped || delivery.Arrived["d/n"] > 1 {
 				t.Fatalf("%+v, %v", delivery, err)
@@ -179,7 +180,7 @@ func TestUndeletableRouteGoesWhenItBeginsToMislead(t *testing.T) {
 		misleadLater(t, func(s *sites) {
 			s.Resign()
 			s.Lead()
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 		})
 	})
 }
@@ -196,13 +197,13 @@ func misleadLater(t *testing.T, meanwhile func(*sites)) {
 		s.Settle()
 		s.reconnect(hub)
 		s.Network.Node("a/n").Withdraw(ended)
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		meanwhile(s)
 		if left := s.Network.Leftovers(); len(left) != 1 {
 			t.Fatalf("harmless routes: %v", left)
 		}
 		s.Network.Node("b/n").Announce(other)
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		if left := s.Network.Leftovers(); len(left) > 0 {
 			t.Errorf("routes to the ended instance: %v", left)
 		}
@@ -216,7 +217,7 @@ func TestDetourDoesNotLeadThroughAGroupThatIsAway(t *testing.T) {
 		c := s.Network.Node("c/n")
 		s.cutOff(c)
 		c.PowerOff()
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		s.Network.Block("a", "b", true)
 		s.expectGap(15*time.Second, "a/n", "b/n", "d/n")
 	})
@@ -231,7 +232,7 @@ func TestBothGatewaysFailAndOneOfThemWithItsReplica(t *testing.T) {
 		siblings := []string{s.other(source), s.other(gateway)}
 		gateway.PowerOff()
 		source.Kill()
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		s.cutOff(gateway)
 		s.expectGap(10*time.Second, siblings...)
 	})
@@ -244,10 +245,10 @@ func TestChannelGoesOnWhenItsRootIsKilled(t *testing.T) {
 		s.addGroups(groups...)
 		for _, group := range groups {
 			s.Network.Node(group + "/n").Announce(channel)
-			pass(time.Second)
+			bubble.Pass(time.Second)
 		}
 		s.Network.Node("a/n").Kill()
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		if delivery, err := s.Network.Deliver("b/n", channel); err != nil || delivery.Looped || delivery.Arrived["c/n"] != 1 {
 			t.Errorf("%+v, %v", delivery, err)
 		}
@@ -264,7 +265,7 @@ func TestGatewayOfALinkWithoutRoutesDepartsWithItsReplica(t *testing.T) {
 		s.Settle()
 		gateway := s.gateway("b", "a")
 		s.cutOff(gateway)
-		if pass(time.Second); !departed(s.World, gateway.ID()) {
+		if bubble.Pass(time.Second); !departed(s.World, gateway.ID()) {
 			t.Error("the gateway has not departed")
 		}
 	})
@@ -276,9 +277,9 @@ func TestLinkLeavesAGatewayThatCannotBeGivenANewRoute(t *testing.T) {
 		gateway, source := s.gateway("b", "a"), s.gateway("a", "b")
 		sibling := s.other(gateway)
 		s.cutOff(gateway)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		source.Announce(world.Name("late"))
-		pass(15 * time.Second)
+		bubble.Pass(15 * time.Second)
 		s.wantShare(1, sibling, []string{"late"})
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -59,7 +60,7 @@ func TestRoutesWaitWhileTheirLinkIsDown(t *testing.T) {
 		for i := range 10 {
 			a.Announce(world.Name(fmt.Sprint("at-a-", i)))
 			b.Announce(world.Name(fmt.Sprint("at-b-", i)))
-			pass(time.Second)
+			bubble.Pass(time.Second)
 		}
 		w.Join("secure", "n", func(o *simulator.NodeOptions) { o.TLSRequired = true }).Announce(world.Name("z"))
 		w.Eventually("the other links stand", time.Minute, func() error {
@@ -87,7 +88,7 @@ func TestAFailedLinkIsNotDialledBeforeItsTime(t *testing.T) {
 		w.Taps.Record()
 		for i := range 50 {
 			a.Announce(world.Name(fmt.Sprint(i)))
-			pass(time.Second)
+			bubble.Pass(time.Second)
 		}
 		dials := 0
 		for _, command := range w.Taps.Commands(a.ID()) {

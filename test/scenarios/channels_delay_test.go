@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -20,14 +21,14 @@ func TestChannelRepeatsNothingWhileABusyNodeDeletesItsOldRoute(t *testing.T) {
 				s.Settle()
 				s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 					if call.NodeID == "c/n" {
-						return func(*southbound.Answer) { pass(busyFor) }
+						return func(*southbound.Answer) { bubble.Pass(busyFor) }
 					}
 					return nil
 				})
 				s.SetTopology(world.Segment("all", ring...))
 				for step := range 100 {
 					s.Network.Node("a/n").Announce(world.Name(fmt.Sprint("work-for-c-", step)))
-					if pass(sampleStep); len(s.Echoes()) > 0 {
+					if bubble.Pass(sampleStep); len(s.Echoes()) > 0 {
 						t.Fatalf("after %d steps: %v", step, s.Echoes())
 					}
 				}

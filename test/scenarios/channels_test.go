@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -35,7 +36,7 @@ func forgetsByHashes(options *simulator.NodeOptions) { options.ForgetsByHashes =
 func (s *sites) each(do func(*simulator.Node), ids ...string) {
 	for _, id := range ids {
 		do(s.Network.Node(id))
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 	}
 }
 
@@ -71,7 +72,7 @@ func TestChannelKeepsItsLinkWhenMembersLeave(t *testing.T) {
 			s.each(room.Join, "a/n")
 			for range 3 {
 				s.visit("a/n", "b/n")
-				pass(time.Minute)
+				bubble.Pass(time.Minute)
 			}
 		}, "a/n", "b/n")
 		if s.expectNoFinding(); !s.routesRoom("a", "b") {
@@ -91,7 +92,7 @@ func TestChannelsThatComeAndGoInAMeshKeepTheirLinks(t *testing.T) {
 				joins, leaves := slices.Concat(ids[i%3:], ids[:i%3]), slices.Concat(ids[i/4:], ids[:i/4])
 				channel := world.NewChannel(fmt.Sprint("call-", i%2), fmt.Sprint("caller-", i))
 				s.each(channel.Join, joins[0])
-				pass(20 * time.Second)
+				bubble.Pass(20 * time.Second)
 				s.each(channel.Join, joins[1:]...)
 				s.each(channel.Leave, leaves...)
 			}
@@ -115,7 +116,7 @@ func TestChannelThatCirclesLosesOneLinkAfterFiveSeconds(t *testing.T) {
 				before := s.Network.Links()
 				s.each(room.Join, "a/n", "b/n", "c/n")
 				s.visit("a/n", "b/n", "c/n")
-				pass(time.Minute)
+				bubble.Pass(time.Minute)
 				c.change(s)
 				for range 4 { // Members that come and go must not put the end of the circle off.
 					s.visit("b/n")
@@ -179,12 +180,12 @@ func TestChannelLosesARouteThatIsForbidden(t *testing.T) {
 				s.addGroups("a", "b", "c")
 				s.each(room.Join, c.members...)
 				s.visit("b/n", "a/n", "c/n")
-				if pass(time.Minute); !s.routesRoom(c.from, c.to) {
+				if bubble.Pass(time.Minute); !s.routesRoom(c.from, c.to) {
 					t.Fatal("there is no such route before the change")
 				}
 				before := s.Network.Links()
 				c.change(s)
-				if pass(2 * time.Second); s.routesRoom(c.from, c.to) == c.goes {
+				if bubble.Pass(2 * time.Second); s.routesRoom(c.from, c.to) == c.goes {
 					t.Errorf("the route is there after 2 s: %t", c.goes)
 				}
 				if s.Settle(); s.replaced(before) != map[bool]int{true: 1}[c.goes] {
@@ -203,9 +204,9 @@ func TestChannelOfAHubAndItsTenantsClosesWithoutANewLink(t *testing.T) {
 		s.steady(func() {
 			s.each(room.Join, "b/n", "a/n", "c/n")
 			s.visit("c/n")
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			s.each(room.Leave, "b/n", "a/n")
-			pass(2 * time.Second)
+			bubble.Pass(2 * time.Second)
 			s.each(room.Leave, "c/n")
 		}, "a/n", "b/n")
 	})
@@ -252,7 +253,7 @@ func TestSharedIdentitiesAreNoChannel(t *testing.T) {
 				s.each(start, "a/n")
 				s.each(room.Leave, "b/n")
 				s.Network.Node("a/n").Withdraw(room[1])
-				pass(c.within)
+				bubble.Pass(c.within)
 				if share := s.Network.Share("a/n", room[0]); share < 1 {
 					t.Errorf("%v of the messages reach the application", share)
 				}
@@ -292,7 +293,7 @@ func TestChannelLeavesNoFindingAboutSiblings(t *testing.T) {
 		s.Settle()
 		expectQuiet := func() {
 			t.Helper()
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			s.expectNoFinding()
 		}
 		s.steady(func() {
@@ -321,12 +322,12 @@ func TestChannelLosesItsSurplusRouteToAnEvictedSite(t *testing.T) {
 				s.addGroups("a", map[string]string{"b": "c", "c": "b"}[dialler])
 				s.each(room.Join, "a/n")
 				s.visit("b/n", "a/n", "c/n")
-				if pass(time.Minute); !s.routesRoom("b", "c") {
+				if bubble.Pass(time.Minute); !s.routesRoom("b", "c") {
 					t.Fatal("there is no surplus route before the eviction")
 				}
 				before, surplus := s.Network.Links(), world.Key(room[0]).String()+" over "+s.Link("b", "c").ID
 				s.Apply(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "c"}}})
-				if pass(5 * time.Second); world.Routes(s.Network.Node("b/n"))[surplus] {
+				if bubble.Pass(5 * time.Second); world.Routes(s.Network.Node("b/n"))[surplus] {
 					t.Error("the channel's messages still go to the evicted site")
 				}
 				if s.expectGap(0, "a/n", "b/n"); s.replaced(before) != 1 {
@@ -350,13 +351,13 @@ func TestUndeletableRoutesAreBoundedOverAllLinksOfAHub(t *testing.T) {
 			for i := range count {
 				node.Announce(world.Name(fmt.Sprint(count, "-", i)))
 			}
-			pass(5 * time.Second)
+			bubble.Pass(5 * time.Second)
 			hub.CloseStream() // The hub can then no longer delete these routes.
-			pass(5 * time.Second)
+			bubble.Pass(5 * time.Second)
 			for _, name := range node.Names() {
 				node.Withdraw(name)
 			}
-			pass(10 * time.Second)
+			bubble.Pass(10 * time.Second)
 		}
 		leaveRoutes(a, 600)
 		if leaveRoutes(b, 399); len(world.Routes(hub)) != 999 {

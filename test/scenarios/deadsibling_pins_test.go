@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -27,7 +28,7 @@ func withPinsBesideDeadPod(t *testing.T, channels []world.Channel, play func(t *
 		wait := func(length time.Duration) {
 			for range length / time.Second {
 				second.PowerOff() // This puts off the pod's removal.
-				pass(time.Second)
+				bubble.Pass(time.Second)
 			}
 		}
 		wait(30 * time.Second)
@@ -107,7 +108,7 @@ func TestPinnedRouteReturnsBesideADeadPeerIfItsChannelHasAnotherLink(t *testing.
 		wait := func(length time.Duration) {
 			for range length / time.Second {
 				second.PowerOff() // This puts off the pod's removal.
-				pass(time.Second)
+				bubble.Pass(time.Second)
 			}
 		}
 		wait(30 * time.Second)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -34,7 +35,7 @@ func podsAndNames(s *sites, dialling string) (b *simulator.Node, names []string)
 		b.Announce(world.Name(names[i]))
 	}
 	s.Settle()
-	pass(30 * time.Second) // a new leader takes nobody for silent
+	bubble.Pass(30 * time.Second) // a new leader takes nobody for silent
 	return b, names
 }
 
@@ -44,7 +45,7 @@ func failOver(s *sites) (sibling string) {
 	sibling = s.other(gateway)
 	gateway.PowerOff()
 	for range 200 {
-		if pass(100 * time.Millisecond); !s.Record(gateway.ID()).Connected() {
+		if bubble.Pass(100 * time.Millisecond); !s.Record(gateway.ID()).Connected() {
 			return sibling
 		}
 	}
@@ -78,7 +79,7 @@ func TestRoutesWaitOnceForADeadPod(t *testing.T) {
 				s.wantShare(1, sibling, names[10:])
 				link := s.Link("a", "b").ID
 				s.Settle() // which finds a route that was left, or set twice
-				if pass(time.Minute); s.Link("a", "b").ID != link {
+				if bubble.Pass(time.Minute); s.Link("a", "b").ID != link {
 					t.Error("a deleted route was taken for undeletable")
 				}
 			})
@@ -90,7 +91,7 @@ func TestFirstCommandSetsNoRoutesBesideADeadPod(t *testing.T) {
 	withSites(t, world.Options{}, []string{"a~b"}, func(_ *testing.T, s *sites) {
 		_, names := podsAndNames(s, "a")
 		sibling := failOver(s)
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		s.Network.Node(sibling).CloseStream()
 		s.neverSilent(2*time.Second, sibling)
 		s.wantShare(1, sibling, names)
@@ -104,7 +105,7 @@ func TestFullStateForRoutesRepeatsNoForgottenRoute(t *testing.T) {
 		gateway := s.gateway("a", "b")
 		s.reconnect(gateway)
 		s.Network.Node(s.other(gateway)).PowerOff()
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		more := []string{"x", "y", "z", "zz"}
 		for _, name := range more {
 			b.Announce(world.Name(name))
@@ -119,7 +120,7 @@ func TestDeltasAreTheRuleAgainLongAfterASiblingHasLeft(t *testing.T) {
 	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 		b, _ := podsAndNames(s, "a")
 		sibling := failOver(s)
-		pass(20 * time.Minute)
+		bubble.Pass(20 * time.Minute)
 		s.Taps.Record()
 		for i := range 10 {
 			b.Announce(world.Name(fmt.Sprint("late", i)))
@@ -141,20 +142,20 @@ func TestOneQuickFullStateShowsThatNoPeerIsDead(t *testing.T) {
 			s.Taps.Record()
 			for i := range 30 {
 				if b.Announce(world.Name(fmt.Sprint(round, i))); i%10 == 9 {
-					pass(15 * time.Second)
+					bubble.Pass(15 * time.Second)
 				}
 			}
 			return len(slices.DeleteFunc(s.Taps.Commands(gateway.ID()), func(c *controllerpb.ConfigurationCommand) bool { return !c.GetReconcile() }))
 		}
 		sibling.Kill()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if count := fullStates("stopped"); count != 1 {
 			t.Errorf("%d full states after a sibling has stopped", count)
 		}
 		s.Start(sibling)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		sibling.PowerOff()
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		if count := fullStates("dead"); count < 3 {
 			t.Errorf("%d full states for three changes beside a dead sibling", count)
 		}
@@ -180,18 +181,18 @@ func TestASlowDeltaShowsThatASiblingWithoutAStreamHasDied(t *testing.T) {
 			for i := range 10 {
 				b.Announce(world.Name(fmt.Sprint(round, i)))
 			}
-			pass(15 * time.Second)
+			bubble.Pass(15 * time.Second)
 			return slices.ContainsFunc(s.Taps.Commands(gateway.ID()), (*controllerpb.ConfigurationCommand).GetReconcile)
 		}
 		cut.Store(true)
 		sibling.CloseStream()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if !asFullState("first") || asFullState("alive") {
 			t.Fatal("not just the first change beside a living sibling is a full state")
 		}
 		sibling.PowerOff()
 		b.Announce(world.Name("slow"))
-		if pass(15 * time.Second); !asFullState("dead") {
+		if bubble.Pass(15 * time.Second); !asFullState("dead") {
 			t.Error("each route waits for the dead sibling")
 		}
 	})

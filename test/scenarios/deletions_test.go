@@ -9,6 +9,7 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -42,7 +43,7 @@ func TestRefusedEndOfALinkIsAskedForAgain(t *testing.T) {
 		w.SetTopology(world.Segment("default", "a~c"))
 		for i := range 20 { // each makes the leader look at node a
 			w.Network.Node("c/n").Announce(world.Name(fmt.Sprint(i)))
-			pass(500 * time.Millisecond)
+			bubble.Pass(500 * time.Millisecond)
 		}
 		if got := strings.Join(tries, " "); got != "0s 1s 3s 7s" {
 			t.Errorf("the node was told at %s", got)
@@ -63,9 +64,9 @@ func TestALostLinkThatIsDeletedIsGone(t *testing.T) {
 		w.Settle()
 		w.Network.Break(w.Link("a", "b").ID) // without routes nobody says a word
 		w.SetTopology()
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		before := w.View().Index()
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		if count := w.View().Index() - before; count > 0 {
 			t.Errorf("%d commands in the log while the link is listed as gone", count)
 		}
@@ -84,7 +85,7 @@ func TestADeletedRouteOverALostLinkIsGone(t *testing.T) {
 		speak := speechless(t, w, other.ID())
 		w.Network.Break(id)
 		source.Withdraw(x)
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		speak()
 		w.Settle()
 		if now := w.Link("a", "b").ID; now != id {
@@ -103,7 +104,7 @@ func TestAFailedDialCostsNoListOfRoutes(t *testing.T) {
 		b.RefuseConnections(true)
 		w.Taps.Record()
 		w.Start(b)
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		dials := 0
 		for _, command := range w.Taps.Commands(a.ID()) {
 			dials += len(command.GetConnectionsToCreate())

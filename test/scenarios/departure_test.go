@@ -10,6 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -29,11 +30,11 @@ func TestSiblingTakesOverAnOutgoingLink(t *testing.T) {
 		w.Settle()
 		id := w.Link("a", "b").ID
 		first.Kill()
-		pass(900 * time.Millisecond)
+		bubble.Pass(900 * time.Millisecond)
 		if departed(w, first.ID()) {
 			t.Error("the node departed before the failover grace had passed")
 		}
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if link := w.Link("a", "b"); link.ID != id || link.SourceNode != second.ID() {
 			t.Errorf("link %s is from %s, expected %s from %s", link.ID, link.SourceNode, id, second.ID())
 		}
@@ -51,7 +52,7 @@ func TestSiblingTakesOverAnIncomingLink(t *testing.T) {
 		w.Settle()
 		id := w.Link("a", "b").ID
 		first.Kill()
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		if link := w.Link("a", "b"); link.ID == id || link.DestNode != second.ID() {
 			t.Errorf("link %s ends at %s, expected a new one to %s", link.ID, link.DestNode, second.ID())
 		}
@@ -68,7 +69,7 @@ func TestReturnWithinTheGrace(t *testing.T) {
 		w.Settle()
 		id, record := w.Link("a", "b").ID, first(w, name)
 		a.Kill()
-		pass(9 * time.Second)
+		bubble.Pass(9 * time.Second)
 		w.Start(a)
 		w.Settle()
 		if now := w.Link("a", "b").ID; now != id {
@@ -96,11 +97,11 @@ func TestLastNodeOfAGroupDeparts(t *testing.T) {
 		w.Join("b", "n")
 		w.Settle()
 		a.Kill()
-		pass(9900 * time.Millisecond)
+		bubble.Pass(9900 * time.Millisecond)
 		if departed(w, a.ID()) {
 			t.Error("the node departed before the departure grace had passed")
 		}
-		pass(200 * time.Millisecond)
+		bubble.Pass(200 * time.Millisecond)
 		if !departed(w, a.ID()) {
 			t.Error("the node did not depart after the grace")
 		}
@@ -118,11 +119,11 @@ func TestEveryAbsenceHasAGraceOfItsOwn(t *testing.T) {
 		w.Join("b", "n")
 		w.Settle()
 		a.Kill()
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		w.Start(a)
-		pass(6 * time.Second)
+		bubble.Pass(6 * time.Second)
 		a.Kill()
-		pass(9 * time.Second)
+		bubble.Pass(9 * time.Second)
 		if departed(w, a.ID()) {
 			t.Error("the node departed in the grace of its second absence")
 		}
@@ -140,14 +141,14 @@ func TestNobodyDepartsRightAfterALeaderChange(t *testing.T) {
 		w.Join("b", "n2")
 		w.Settle()
 		a.Kill()
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		w.Resign()
 		w.Lead()
-		pass(19 * time.Second)
+		bubble.Pass(19 * time.Second)
 		if departed(w, a.ID()) {
 			t.Error("the node departed although its timer started anew 10 s after the leader change")
 		}
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		if !departed(w, a.ID()) {
 			t.Error("the node never departed")
 		}
@@ -198,7 +199,7 @@ func TestDeregisteredNodeLeavesAtOnce(t *testing.T) {
 		if err := a.Deregister(ctx); err != nil {
 			t.Error(err)
 		}
-		pass(100 * time.Millisecond)
+		bubble.Pass(100 * time.Millisecond)
 		if _, known := w.View().Node(a.ID()); known {
 			t.Error("the state has the node yet")
 		}
@@ -216,14 +217,14 @@ func TestDepartureSurvivesAStalledLog(t *testing.T) {
 		w.Join("c", "n")
 		w.Settle()
 		a.Kill()
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		w.Replica().Stall(true)
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		if err := b.Deregister(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("deregister: %v", err)
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		w.Replica().Stall(false)
 		w.Settle()
 	})
@@ -243,7 +244,7 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Start(twin)
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		if sessions := len(w.Record("a/n").Sessions); sessions != 2 {
 			t.Errorf("the node has %d sessions", sessions)
 		}
@@ -264,11 +265,11 @@ func TestLeadershipLostWithWorkUnderWay(t *testing.T) {
 					w.Join(group, "n1").Announce(world.Name("app-" + group))
 					w.Join(group, "n2")
 				}
-				pass(delay)
+				bubble.Pass(delay)
 				w.Resign()
-				pass(delay)
+				bubble.Pass(delay)
 				w.Lead()
-				pass(delay)
+				bubble.Pass(delay)
 				w.Network.Node("a/n1").Withdraw(world.Name("app-a"))
 				w.Resign()
 				// A real node that is cut off while it registers is lost.
@@ -291,9 +292,9 @@ func TestASiblingThatComesLaterTakesOver(t *testing.T) {
 		w.Settle()
 		id := w.Link("a", "b").ID
 		first.Kill()
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		second := w.Join("a", "n2", world.NoExternal)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if link := w.Link("a", "b"); link.ID != id || link.SourceNode != second.ID() {
 			t.Errorf("link %s is from %s, expected %s from %s", link.ID, link.SourceNode, id, second.ID())
 		}
@@ -310,13 +311,13 @@ func TestDeregisteredNodeLeavesAtOnceAfterALeaderChange(t *testing.T) {
 		w.Settle()
 		w.Resign()
 		w.Lead()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		if err := a.Deregister(ctx); err != nil {
 			t.Error(err)
 		}
-		pass(100 * time.Millisecond)
+		bubble.Pass(100 * time.Millisecond)
 		if _, known := w.View().Node(a.ID()); known {
 			t.Error("the state has the node yet")
 		}
@@ -340,11 +341,11 @@ func TestASilentSiblingTakesNothingOver(t *testing.T) {
 			return nil
 		})
 		first.Kill()
-		pass(9 * time.Second)
+		bubble.Pass(9 * time.Second)
 		if departed(w, first.ID()) {
 			t.Error("the node departed before the departure grace had passed")
 		}
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		if !departed(w, first.ID()) {
 			t.Error("the node did not depart after the grace")
 		}

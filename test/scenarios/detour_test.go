@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -76,7 +77,7 @@ func TestNamesAreLedAroundADeadLink(t *testing.T) {
 		w.Eventually("every way has been tried", time.Minute, exhausted(w, "a", "b"))
 		expectForwards(t, w, "a/n", "y", "c")
 		expectForwards(t, w, "b/n", "x", "c")
-		pass(10 * time.Minute)
+		bubble.Pass(10 * time.Minute)
 		if err := delivered(w)(); err != nil {
 			t.Errorf("while the link is tried again: %v", err)
 		}
@@ -102,7 +103,7 @@ func TestADetourOutlivesTheLeader(t *testing.T) {
 		meshWithADeadPair(w)
 		w.Eventually("messages go around the dead link", time.Minute, delivered(w))
 		w.Restart()
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		if err := errors.Join(delivered(w)(), exhausted(w, "a", "b")()); err != nil {
 			t.Errorf("after a restart: %v", err)
 		}

@@ -10,7 +10,8 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -42,7 +43,7 @@ func (s *sites) hub(siblings int, dials bool) (spokes []string) {
 func (s *sites) watchDrain(spokes []string, gap time.Duration, halfway func()) {
 	s.t.Helper()
 	worked := map[string]time.Time{}
-	for began := time.Now(); time.Since(began) < 10*gap; pass(sampleStep) {
+	for began := time.Now(); time.Since(began) < 10*gap; bubble.Pass(sampleStep) {
 		synctest.Wait()
 		var down []string
 		for _, id := range spokes {
@@ -106,7 +107,7 @@ func TestMovedLinkWaitsForTheEndOfTheOldConnection(t *testing.T) {
 		old.Stall(true)
 		s.drain(old.ID())
 		for _, want := range []fsm.LinkStatus{fsm.LinkPending, fsm.LinkApplied} { // the wait has a bound
-			if pass(4 * time.Second); s.Link("a", "b").Status != want {
+			if bubble.Pass(4 * time.Second); s.Link("a", "b").Status != want {
 				t.Fatalf("the link is %v, not %v", s.Link("a", "b").Status, want)
 			}
 		}
@@ -123,7 +124,7 @@ func TestLinkThatNoSiblingCanMakeComesBackAndStays(t *testing.T) {
 		sibling := s.add("b", "n2")
 		sibling.RefuseConnections(true)
 		s.drain("b/n1")
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		s.expectGap(0, "a/n", "b/n1")
 		if obstacle := s.View().Obstacle(s.Link("a", "b"), s.Record("b/n1")); obstacle != fsm.SiblingFailed {
 			t.Errorf("the obstacle is %v", obstacle)
@@ -143,7 +144,7 @@ func TestDrainGoesOnWhenASiblingComes(t *testing.T) {
 		s.drain("hub/n1")
 		s.expectGap(0, spokes[0], "hub/n1")
 		s.add("hub", "n2", world.NoExternal)
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		s.watchDrain(spokes, sampleStep, nil)
 	})
 }
@@ -157,7 +158,7 @@ func TestMovedLinkIsTestedAgainOnlyAfterALongWait(t *testing.T) {
 			old.Stall(true)
 			s.Taps.Record()
 			s.drain(old.ID())
-			pass(wait)
+			bubble.Pass(wait)
 			old.Stall(false)
 			s.Settle()
 			tests := 0

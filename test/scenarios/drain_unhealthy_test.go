@@ -6,8 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -15,7 +16,7 @@ import (
 // lostFor returns for how long of a period some message between the nodes is lost.
 func (s *sites) lostFor(period time.Duration, ids ...string) (lost time.Duration) {
 	for range period / sampleStep {
-		pass(sampleStep)
+		bubble.Pass(sampleStep)
 		if synctest.Wait(); s.arrive(ids...) != nil {
 			lost += sampleStep
 		}
@@ -32,7 +33,7 @@ func TestDrainWithOneWedgedSpoke(t *testing.T) {
 				spokes := s.hub(1, false)
 				s.Network.Node(spokes[0]).Stall(wedged)
 				s.drain("hub/n1")
-				pass(10 * time.Minute)
+				bubble.Pass(10 * time.Minute)
 				if left := len(s.View().GatewayLinks(s.Record("hub/n1"))); left > 1 {
 					t.Errorf("after ten minutes %d of 10 links are left; the spoke is silent: %v", left, s.Record(spokes[0]).Silent)
 				}
@@ -48,7 +49,7 @@ func TestDrainOfAWedgedDialler(t *testing.T) {
 		s.hub(1, true)
 		s.Network.Node("hub/n1").Stall(true)
 		s.drain("hub/n1")
-		pass(10 * time.Minute)
+		bubble.Pass(10 * time.Minute)
 		if left := len(s.View().GatewayLinks(s.Record("hub/n1"))); left > 0 {
 			t.Errorf("after ten minutes %d of 10 links are left", left)
 		}
@@ -64,7 +65,7 @@ func TestSecondDrainFollowsTheFirst(t *testing.T) {
 				twoByTwo(s)
 				first := s.gateway("a", "b").ID()
 				s.drain(first)
-				pass(pause)
+				bubble.Pass(pause)
 				ids := []string{"a/n1", "a/n2", "b/n1"}
 				if _, moving := s.View().Moving(s.Record(first)); moving || s.arrive(ids...) != nil {
 					t.Fatal("the first drain is not done")
@@ -85,7 +86,7 @@ func TestSecondDrainFollowsTheFirst(t *testing.T) {
 func TestMovedTLSLinkIsTestedOnlyAFewTimes(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		w.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
-			return func(*southbound.Answer) { pass(5 * time.Millisecond) }
+			return func(*southbound.Answer) { bubble.Pass(5 * time.Millisecond) }
 		})
 		s := &sites{World: w, t: t}
 		twoByTwo(s, withTLS)
@@ -94,7 +95,7 @@ func TestMovedTLSLinkIsTestedOnlyAFewTimes(t *testing.T) {
 		old.Stall(true)
 		s.Taps.Record()
 		s.drain(old.ID())
-		pass(6 * time.Second)
+		bubble.Pass(6 * time.Second)
 		tests := 0
 		for _, command := range s.Taps.Commands(sibling) {
 			if dials := command.GetConnectionsToCreate(); len(dials) == 1 && strings.HasPrefix(dials[0].GetLinkId(), "test-") {

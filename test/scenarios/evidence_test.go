@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -20,7 +21,7 @@ func TestANewLeaderReplacesAGatewayWhoseLinkIsDown(t *testing.T) {
 					survivors := []string{s.other(gateway), s.gateway(peer, group).ID()}
 					s.Resign()
 					s.Lead()
-					if pass(time.Second); withSidecar {
+					if bubble.Pass(time.Second); withSidecar {
 						s.KillSidecar(gateway)
 					}
 					gateway.Kill()

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -19,13 +20,13 @@ func TestWithdrawalOfANodeThatStopsCounts(t *testing.T) {
 		w.Settle()
 		w.Replica().Stall(true)
 		a.Announce(y) // on its way to the log
-		pass(10 * time.Millisecond)
+		bubble.Pass(10 * time.Millisecond)
 		a.Withdraw(x)
-		pass(10 * time.Millisecond)
+		bubble.Pass(10 * time.Millisecond)
 		a.Kill()
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 		w.Replica().Stall(false)
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		if announced(w, a, x) || !announced(w, a, y) {
 			t.Errorf("x is announced: %v, y: %v; the node said that only y is", announced(w, a, x), announced(w, a, y))
 		}

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -39,7 +40,7 @@ func withSites(t *testing.T, options world.Options, links []string, play func(*t
 	}
 	world.Run(t, noSweep(options), func(t *testing.T, w *world.World) {
 		w.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
-			return func(*southbound.Answer) { pass(roundTrip) }
+			return func(*southbound.Answer) { bubble.Pass(roundTrip) }
 		})
 		play(t, &sites{World: w, t: t})
 	})
@@ -94,7 +95,7 @@ func (s *sites) arrive(ids ...string) error {
 // test if one is lost that is sent after the gap.
 func (s *sites) expectGap(gap time.Duration, ids ...string) {
 	s.t.Helper()
-	for began := time.Now(); time.Since(began) < max(30*time.Second, 2*gap); pass(sampleStep) {
+	for began := time.Now(); time.Since(began) < max(30*time.Second, 2*gap); bubble.Pass(sampleStep) {
 		synctest.Wait()
 		if err := s.arrive(ids...); err != nil && time.Since(began) >= gap {
 			s.t.Fatalf("after %v, and the gap may be %v: %v", time.Since(began), gap, err)
@@ -121,7 +122,7 @@ func (s *sites) other(node *simulator.Node) string {
 // reconnect cuts a node's stream. It can then no longer delete its routes over incoming links.
 func (s *sites) reconnect(node *simulator.Node) {
 	node.CloseStream()
-	pass(time.Second)
+	bubble.Pass(time.Second)
 	s.Settle()
 }
 

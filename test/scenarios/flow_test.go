@@ -7,7 +7,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/internal/simulator"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -56,7 +57,7 @@ func TestFailedLinkIsNotDialledWhileItsEndpointHasNoSession(t *testing.T) {
 		twoByTwo(s)
 		victim := s.gateway("b", "a")
 		victim.Kill()
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		if failures := s.Link("a", "b").Failures; failures != 1 {
 			t.Errorf("%d dials have failed", failures)
 		}
@@ -91,11 +92,11 @@ func TestLinkFallsSilent(t *testing.T) {
 func TestLinkFallsSilentWhileItsAcceptingEndHasNoRoutes(t *testing.T) {
 	withSites(t, world.Options{}, []string{"a~b"}, func(_ *testing.T, s *sites) {
 		s.add("b", "n")
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		a := s.Join("a", "n")
 		s.Settle()
 		s.Network.Silence(s.Link("a", "b").ID)
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		a.Announce(world.Name(a.ID()))
 		s.expectGap(time.Second, "a/n", "b/n")
 	})
@@ -136,7 +137,7 @@ func transitRing(s *sites, transit ...func(*simulator.NodeOptions)) *simulator.N
 func TestTransitGroupIsKilled(t *testing.T) {
 	onBothKinds(t, ring, func(t *testing.T, s *sites) {
 		transitRing(s).Kill()
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		if _, kept := s.View().NameRecord(world.Key(world.Name("b/n"))); !kept {
 			t.Error("the group's own name has gone before its grace is over")
 		}
@@ -160,14 +161,14 @@ func TestDetourWaitsForTheElectionGraceOnlyIfTheLeaderFoundTheGroupAway(t *testi
 					return nil
 				})
 				b.Kill()
-				pass(time.Second)
+				bubble.Pass(time.Second)
 				s.Resign()
 				s.Replica().Refuse(nil)
 			}
 			s.Lead()
-			pass(time.Second)
+			bubble.Pass(time.Second)
 			b.Kill()
-			pass(3 * time.Second)
+			bubble.Pass(3 * time.Second)
 			if flows := s.arrive("a/n", "c/n") == nil; flows == found {
 				t.Errorf("the leader found the group away: %v; messages flow: %v", found, flows)
 			}
@@ -225,7 +226,7 @@ func TestRouteThatMovesLeavesNothingAtPeers(t *testing.T) {
 		s.Network.Node("c/n").Withdraw(world.Name("c/n"))
 		s.Settle()
 		peer.Announce(world.Name("c/n"))
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if share := s.Network.Share(peer.ID(), world.Name("c/n")); share < 1 {
 			t.Errorf("%v of the messages reach an application on their own node", share)
 		}
@@ -236,7 +237,7 @@ func TestDeadSiteLosesItsRoutesWithItsDeparture(t *testing.T) {
 	withSites(t, world.Options{}, []string{"hub~*"}, func(t *testing.T, s *sites) {
 		s.addGroups("hub", "a", "b")
 		s.Network.Node("b/n").Kill()
-		pass(12 * time.Second)
+		bubble.Pass(12 * time.Second)
 		if left := s.Network.Leftovers(); len(left) > 0 {
 			t.Errorf("routes to the dead site: %v", left)
 		}
@@ -276,7 +277,7 @@ func TestEachLinkCarriesMessagesAsSoonAsItStands(t *testing.T) {
 		hub := s.add("hub", "n")
 		s.Settle()
 		hub.CloseStream()
-		pass(4 * dialTime)
+		bubble.Pass(4 * dialTime)
 		flowing := 0
 		for _, spoke := range spokes {
 			if s.arrive(hub.ID(), spoke+"/n") == nil {
@@ -295,7 +296,7 @@ func TestEndpointMovesWhileItRefuses(t *testing.T) {
 		b := s.add("b", "n")
 		b.RefuseConnections(true)
 		s.add("a", "n", world.NoExternal)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		b.Kill()
 		b.RefuseConnections(false)
 		if err := b.SetEndpoints("b.internal:2", "b.example:2"); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -26,9 +27,9 @@ func TestFullStateKeepsTheRouteOfANameThatCameDuringAnOutage(t *testing.T) {
 				a.Announce(world.Name("before"))
 				s.Settle()
 				s.Isolate(b, true)
-				pass(500 * time.Millisecond)
+				bubble.Pass(500 * time.Millisecond)
 				a.Announce(world.Name("during"))
-				pass(500 * time.Millisecond)
+				bubble.Pass(500 * time.Millisecond)
 				s.Isolate(b, false)
 				s.Settle()
 				if election {
@@ -68,11 +69,11 @@ func TestRouteThatMayBeOlderThanTheStreamGoesWithItsName(t *testing.T) {
 		a.Announce(name)
 		s.Settle()
 		s.Isolate(b, true)
-		pass(300 * time.Millisecond)
+		bubble.Pass(300 * time.Millisecond)
 		a.Withdraw(name)
-		pass(200 * time.Millisecond)
+		bubble.Pass(200 * time.Millisecond)
 		a.Announce(name)
-		pass(300 * time.Millisecond)
+		bubble.Pass(300 * time.Millisecond)
 		s.Isolate(b, false)
 		s.Settle()
 		elect := func() {
@@ -84,12 +85,12 @@ func TestRouteThatMayBeOlderThanTheStreamGoesWithItsName(t *testing.T) {
 		s.SetTopology(world.Segment("all", chain...))
 		s.Settle()
 		elect()
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 
 		a.Withdraw(name)
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		s.Network.Node("c/n").Announce(name)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if share := s.Network.Share("b/n", name); share != 1 {
 			t.Errorf("%.0f %% of the messages reach the name's new site", 100*share)
 		}

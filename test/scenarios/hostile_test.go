@@ -15,6 +15,7 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -76,7 +77,7 @@ func TestNameThatGoesWhileItsRouteIsBeingSet(t *testing.T) {
 		b.Stall(true)
 		w.Taps.Record()
 		a.Announce(x)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		sent := 0
 		for _, command := range w.Taps.Commands(b.ID()) {
 			sent += len(command.GetRoutesToSet())
@@ -85,7 +86,7 @@ func TestNameThatGoesWhileItsRouteIsBeingSet(t *testing.T) {
 			t.Fatalf("%d routes are under way", sent)
 		}
 		a.Withdraw(x)
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		b.Stall(false)
 		w.Converge()
 		if routes := world.Routes(b); len(routes) > 0 {
@@ -110,7 +111,7 @@ func TestLostWithdrawalIsFoundByASweep(t *testing.T) {
 		if _, known := w.View().NameRecord(world.Key(x)); !known {
 			t.Fatal("the name is not in the state")
 		}
-		pass(11 * time.Minute) // each tenth sweep reads the routes
+		bubble.Pass(11 * time.Minute) // each tenth sweep reads the routes
 		if _, known := w.View().NameRecord(world.Key(x)); known {
 			t.Error("the sweeps did not find that nobody serves the name")
 		}

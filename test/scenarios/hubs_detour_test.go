@@ -5,6 +5,7 @@ import (
 	"time"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -17,11 +18,11 @@ func TestDetourOfTwoDrainedHubsEndsWithTheFinalizedUpgrade(t *testing.T) {
 		s.each(room.Join, "x/n")
 		s.drain("a/n")
 		s.drain("b/n")
-		if pass(10 * time.Second); !s.routesRoom("a", "b") {
+		if bubble.Pass(10 * time.Second); !s.routesRoom("a", "b") {
 			t.Error("the path has changed before the upgrade is finalized")
 		}
 		w.FinalizeUpgrade()
-		if pass(10 * time.Second); !s.routesRoom("a", "x") || s.routesRoom("a", "b") {
+		if bubble.Pass(10 * time.Second); !s.routesRoom("a", "x") || s.routesRoom("a", "b") {
 			t.Error("hub a still sends through hub b")
 		}
 	})

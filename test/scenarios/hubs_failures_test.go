@@ -10,6 +10,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/sidecar"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -17,9 +18,9 @@ import (
 // crash returns three seconds after the node's unit has started it again.
 func (f *hubFleet) crash(node *simulator.Node) {
 	node.Kill()
-	pass(time.Second)
+	bubble.Pass(time.Second)
 	f.Start(node)
-	pass(3 * time.Second)
+	bubble.Pass(3 * time.Second)
 }
 
 // expectHold allows for the seconds since the hub a has returned.
@@ -53,7 +54,7 @@ func TestHubInACrashLoopIsHeldDownForLongerEachTime(t *testing.T) {
 		})
 		f.awaitStatus()
 		f.expectCarrier("b")
-		pass(time.Hour)
+		bubble.Pass(time.Hour)
 		f.expectCarrier("a")
 		f.crash(f.a)
 		f.expectHold(0)
@@ -80,7 +81,7 @@ func TestHoldDownOfAHubEnds(t *testing.T) {
 		"in time under another leader": func(f *hubFleet) {
 			f.Resign()
 			f.Lead()
-			pass(110 * time.Second)
+			bubble.Pass(110 * time.Second)
 			f.expectCarrier("b")
 		},
 	} {
@@ -113,13 +114,13 @@ func TestOnlyFailuresHoldAHubDown(t *testing.T) {
 	for name, event := range map[string]func(*hubFleet){
 		"reboots":                  func(f *hubFleet) { f.ShutDown(f.a); f.Start(f.a) },
 		"moves to another replica": func(f *hubFleet) { f.CloseStream(f.a) },
-		"restarts without a spare": func(f *hubFleet) { f.ShutDown(f.b); pass(time.Second); f.ShutDown(f.a); f.Start(f.a) },
+		"restarts without a spare": func(f *hubFleet) { f.ShutDown(f.b); bubble.Pass(time.Second); f.ShutDown(f.a); f.Start(f.a) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 				for range 3 {
 					event(f)
-					pass(10 * time.Second)
+					bubble.Pass(10 * time.Second)
 					f.expectHold(0)
 				}
 			})
@@ -132,15 +133,15 @@ func TestHungHubIsBypassedAndHeldDownTheSecondTime(t *testing.T) {
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		for _, hold := range []time.Duration{0, 30 * time.Second} {
 			f.Hang(f.a, true)
-			pass(3 * time.Second)
+			bubble.Pass(3 * time.Second)
 			f.expectCarrier("b")
-			if pass(20 * time.Second); f.Record("a/n").Aside.State != fsm.Unreachable {
+			if bubble.Pass(20 * time.Second); f.Record("a/n").Aside.State != fsm.Unreachable {
 				t.Fatal("a hub that says no has returned")
 			}
 			f.Hang(f.a, false)
-			pass(3 * time.Second)
+			bubble.Pass(3 * time.Second)
 			f.expectHold(hold)
-			pass(40 * time.Second)
+			bubble.Pass(40 * time.Second)
 			f.expectCarrier("a")
 		}
 	})
@@ -164,7 +165,7 @@ func TestHubOfTwoNodesIsSuspectedWhenBothAre(t *testing.T) {
 		f.expectGap(4200*time.Millisecond, siteIDs...)
 		f.Start(f.a)
 		f.Start(second)
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		f.expectHold(0)
 	})
 }
@@ -179,12 +180,12 @@ func TestNodesThatBecomeUnreachableOneByOneAreOneFailure(t *testing.T) {
 			session, _ := f.Record(node.ID()).CommandSession()
 			set := &slimcppb.SetAside{NodeId: node.ID(), Session: session.Name.Proto(), State: fsm.Unreachable}
 			f.Apply(&slimcppb.Command{Term: f.View().LeaderTerm(), Payload: &slimcppb.Command_SetAside{SetAside: set}})
-			pass(time.Second)
+			bubble.Pass(time.Second)
 		}
 		for _, node := range nodes {
 			f.Hang(node, false)
 		}
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		f.expectHold(0)
 	})
 }
@@ -194,7 +195,7 @@ func TestCleanRestartEndsASeriesOfFailures(t *testing.T) {
 	withHeldDownHub(t, func(_ *testing.T, f *hubFleet) {
 		f.ShutDown(f.a)
 		f.Start(f.a)
-		pass(15 * time.Second)
+		bubble.Pass(15 * time.Second)
 		f.crash(f.a)
 		f.expectHold(0)
 	})
@@ -203,13 +204,13 @@ func TestCleanRestartEndsASeriesOfFailures(t *testing.T) {
 func TestHubThatRecoversBeforeTheProbesEndIsNotSetAside(t *testing.T) {
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
-			return func(*southbound.Answer) { pass(4 * time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(4 * time.Second) }
 		})
 		defer f.Taps.Set(nil)
 		f.Hang(f.a, true)
-		pass(2500 * time.Millisecond)
+		bubble.Pass(2500 * time.Millisecond)
 		f.Hang(f.a, false)
-		if pass(5 * time.Second); f.Record("a/n").IsAside() {
+		if bubble.Pass(5 * time.Second); f.Record("a/n").IsAside() {
 			t.Error("the hub is set aside")
 		}
 	})
@@ -220,7 +221,7 @@ func TestNeighboursDoNotProbeForEverAHubThatIsCutOff(t *testing.T) {
 		f.Isolate(f.a, true)
 		for _, want := range []bool{true, false} {
 			f.Taps.Record()
-			pass(16 * time.Second)
+			bubble.Pass(16 * time.Second)
 			if questions := len(f.Taps.Commands("x/n")); (questions > 0) != want {
 				t.Errorf("a witness gets %d questions; want some: %t", questions, want)
 			}
@@ -235,7 +236,7 @@ func TestOnlyPodOfAHubIsReplacedWithoutALoss(t *testing.T) {
 			f.losesNothing(func() {
 				f.stepAside(f.a, "has stepped aside", 5*time.Second)
 				f.EndPod(f.a)
-				pass(pause)
+				bubble.Pass(pause)
 				f.Join("a", "next", world.WithSidecar, withTLS, withServerKeepalive)
 			})
 			f.expectCarrier("a")
@@ -249,7 +250,7 @@ func TestSuccessorOfAnEvictedPodWaitsForItsEnd(t *testing.T) {
 		f.losesNothing(func() {
 			f.stepAside(f.a, "has stepped aside", 5*time.Second)
 			f.Join("a", "next", world.WithSidecar, withTLS, withServerKeepalive)
-			pass(70 * time.Second)
+			bubble.Pass(70 * time.Second)
 			f.stepAside(f.a, "has stepped aside", time.Second)
 			f.expectCarrier("b")
 			f.EndPod(f.a)
@@ -263,10 +264,10 @@ func TestLateSuccessorOfAPodReturnsInItsPlace(t *testing.T) {
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.stepAside(f.a, "has stepped aside", 5*time.Second)
 		f.EndPod(f.a)
-		pass(3 * time.Minute)
+		bubble.Pass(3 * time.Minute)
 		f.losesNothing(func() {
 			f.Join("a", "next", world.WithSidecar, withTLS, withServerKeepalive)
-			if pass(10 * time.Millisecond); !f.Record("a/next").IsAside() {
+			if bubble.Pass(10 * time.Millisecond); !f.Record("a/next").IsAside() {
 				t.Error("the successor has no mark")
 			}
 		})
@@ -283,7 +284,7 @@ func TestStoppingHubWaitsWhileANeighbourMovesItsRoutes(t *testing.T) {
 				if call.NodeID != "x/n" || call.Command == nil {
 					return nil
 				}
-				return func(*southbound.Answer) { pass(delay) }
+				return func(*southbound.Answer) { bubble.Pass(delay) }
 			})
 			began := time.Now()
 			_, err := f.StepAside(f.a)
@@ -303,14 +304,14 @@ func TestSiteWhoseConnectionsAreAllResetHasAnUnstableLink(t *testing.T) {
 			site := f.Network.Node("x/n")
 			for range 4 {
 				f.Network.Break(f.Link("a", "x").ID)
-				pass(time.Second)
+				bubble.Pass(time.Second)
 				if restarts {
 					f.ShutDown(site)
 					f.Start(site)
-					pass(time.Second)
+					bubble.Pass(time.Second)
 				}
 				f.CloseStream(site)
-				pass(12 * time.Second)
+				bubble.Pass(12 * time.Second)
 			}
 			if losses := f.Link("a", "x").Losses; losses.Unstable(time.Now()) == restarts {
 				t.Errorf("restarts: %t; the losses are %+v", restarts, losses)
@@ -327,9 +328,9 @@ func TestLossesCountThatComeBetweenTwoStreamsOfASite(t *testing.T) {
 		for range 4 {
 			f.Isolate(site, true)
 			f.Network.Break(f.Link("a", "x").ID)
-			pass(500 * time.Millisecond)
+			bubble.Pass(500 * time.Millisecond)
 			f.Isolate(site, false)
-			pass(12 * time.Second)
+			bubble.Pass(12 * time.Second)
 		}
 		if losses := f.Link("a", "x").Losses; !losses.Unstable(time.Now()) {
 			t.Errorf("the losses are %+v", losses)

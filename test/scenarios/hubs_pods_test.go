@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -33,9 +34,9 @@ func (f *hubFleet) addBusyPods() (second *simulator.Node) {
 // reboot lasts until the hub has departed, so that it gets new links.
 func (f *hubFleet) reboot(hub *simulator.Node) {
 	f.ShutDown(hub)
-	pass(15 * time.Second)
+	bubble.Pass(15 * time.Second)
 	f.Start(hub)
-	pass(10 * time.Second)
+	bubble.Pass(10 * time.Second)
 	f.awaitStatus()
 }
 
@@ -138,9 +139,9 @@ func TestAPodKeepsItsRoutesUntilItsPeerHasThem(t *testing.T) {
 		f.losesNothing(func() {
 			second.Stall(true)
 			f.setDrained(f.a, true)
-			pass(8 * time.Second)
+			bubble.Pass(8 * time.Second)
 			second.Stall(false)
-			pass(2500 * time.Millisecond)
+			bubble.Pass(2500 * time.Millisecond)
 			f.expectCarrier("")
 		})
 	})
@@ -154,10 +155,10 @@ func TestAPodDoesNotWaitForItsPeerForEver(t *testing.T) {
 			if call.NodeID != "x/second" {
 				return nil
 			}
-			return func(*southbound.Answer) { pass(20 * time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(20 * time.Second) }
 		})
 		f.setDrained(f.a, true)
-		pass(13 * time.Second)
+		bubble.Pass(13 * time.Second)
 		f.expectCarrier("")
 	})
 }
@@ -199,7 +200,7 @@ func TestAPodGetsDeltasAfterAFullStateWithoutEffect(t *testing.T) {
 		f.addBusyPods()
 		f.Taps.Record()
 		f.Network.Break(f.Link("x", "a").ID)
-		pass(6 * time.Second)
+		bubble.Pass(6 * time.Second)
 		if count, routes := f.fullStates("x/n"), len(world.Routes(first)); count > 3 || routes == 0 {
 			t.Errorf("the node has %d routes after %d full states", routes, count)
 		}
@@ -230,7 +231,7 @@ func TestASiteThatHasJustLostAPodKeepsItsHealthyLink(t *testing.T) {
 		f.addPod("second")
 		f.addPod("third")
 		f.addPod("fourth").Kill()
-		pass(15 * time.Second)
+		bubble.Pass(15 * time.Second)
 		f.Network.Node("x/n").WithdrawLate(busyPeer)
 		f.crashAndReturn()
 	})
@@ -284,7 +285,7 @@ func TestAShortAnswerShowsThatNoPodIsDead(t *testing.T) {
 	suite.Long(t)
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.addPod("second").Kill()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		f.Taps.Set(nil) // A tap would get whole answers.
 		f.Taps.Record()
 		for round := 1; round <= 3; round++ {
@@ -302,9 +303,9 @@ func TestABusyPodLeavesAHubWithoutAStreamAtOnce(t *testing.T) {
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.addBusyPods()
 		f.Isolate(f.a, true)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		f.setDrained(f.a, true)
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		f.expectCarrier("b")
 	})
 }
@@ -317,7 +318,7 @@ func TestExplainNamesThePodForWhichAGatewayWaits(t *testing.T) {
 		second.Stall(true)
 		defer second.Stall(false)
 		f.setDrained(f.a, true)
-		pass(4 * time.Second)
+		bubble.Pass(4 * time.Second)
 		expectExplained(t, f.World, world.Name("at-the-hub"), "x", "until node x/second has its routes over the other hub")
 	})
 }
@@ -329,9 +330,9 @@ func TestADrainEndsIfASiteGetsASecondGatewayMeanwhile(t *testing.T) {
 		f.addPod("second")
 		f.splitLinks()
 		f.Network.Break(f.Link("x", "a").ID)
-		pass(200 * time.Millisecond)
+		bubble.Pass(200 * time.Millisecond)
 		f.setDrained(f.b, true)
-		pass(15 * time.Second)
+		bubble.Pass(15 * time.Second)
 		f.expectGateways("x/n", "x/second")
 		f.expectDrained(f.b)
 	})
@@ -367,12 +368,12 @@ func TestAPodWaitsForItsPeerUnderANewLeaderToo(t *testing.T) {
 		f.losesNothing(func() {
 			second.HoldSubscriptions(true)
 			f.setDrained(f.a, true)
-			pass(400 * time.Millisecond)
+			bubble.Pass(400 * time.Millisecond)
 			f.Resign()
 			f.Lead()
-			pass(4 * time.Second)
+			bubble.Pass(4 * time.Second)
 			second.HoldSubscriptions(false)
-			pass(3 * time.Second)
+			bubble.Pass(3 * time.Second)
 			f.expectCarrier("")
 		})
 	})

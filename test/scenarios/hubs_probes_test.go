@@ -11,6 +11,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -31,7 +32,7 @@ func (f *hubFleet) answerProbes(answer func(witness string) *slimcppb.LinkProbeR
 func (f *hubFleet) expectNoMark() {
 	f.t.Helper()
 	for range 70 {
-		if pass(100 * time.Millisecond); f.Record("a/n").IsAside() {
+		if bubble.Pass(100 * time.Millisecond); f.Record("a/n").IsAside() {
 			f.t.Fatal("the hub is set aside")
 		}
 	}
@@ -44,7 +45,7 @@ func TestSlowProbeCanClearAHub(t *testing.T) {
 			if witness == "z/n" {
 				return &slimcppb.LinkProbeResult{Failed: true}
 			}
-			pass(time.Second)
+			bubble.Pass(time.Second)
 			return &slimcppb.LinkProbeResult{Reached: true}
 		})
 		f.IsolateSilently(f.a)
@@ -100,7 +101,7 @@ func TestTwoOfThreeHubsLosePowerTogether(t *testing.T) {
 			for _, group := range dead {
 				s.PowerOff(hubs[group])
 			}
-			pass(5 * time.Second)
+			bubble.Pass(5 * time.Second)
 			for _, group := range dead {
 				if !s.Record(hubs[group].ID()).IsAside() {
 					t.Errorf("of the hubs %q, %c is not set aside", dead, group)

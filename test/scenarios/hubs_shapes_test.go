@@ -1,13 +1,13 @@
 package scenarios_test
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -27,16 +27,16 @@ var (
 	siteGroups = []string{"x", "y", "z"}
 )
 
-var onPairs = flag.Bool("pairs", false, `play the tests of the hubs with sites of two pods, as "make test-pairs" does`)
-
-// withEachShape plays a test of the hubs with single nodes, or under -pairs with each of the other shapes.
+// withEachShape plays a test of the hubs with single nodes, and in the long runs also with sites of two pods.
 func withEachShape(t *testing.T, options world.Options, play func(*testing.T, *hubFleet)) {
 	t.Helper()
-	if *onPairs {
+	withShapes(t, options, siteShapes[:1], play)
+	t.Run("pairs", func(t *testing.T) {
+		suite.Long(t)
+		suite.Heavy(t)
+		t.Parallel()
 		withShapes(t, options, siteShapes[1:], play)
-	} else {
-		withShapes(t, options, siteShapes[:1], play)
-	}
+	})
 }
 
 func withShapes(t *testing.T, options world.Options, shapes []siteShape, play func(*testing.T, *hubFleet)) {
@@ -136,11 +136,11 @@ func (f *hubFleet) failOver(random *rand.Rand) {
 	} else {
 		f.a.Kill()
 	}
-	pass(4200 * time.Millisecond)
+	bubble.Pass(4200 * time.Millisecond)
 	f.losesNothing(func() {
-		if pass(down); elects {
+		if bubble.Pass(down); elects {
 			f.elect()
-			pass(time.Second)
+			bubble.Pass(time.Second)
 		}
 		f.Start(f.a)
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -21,7 +22,7 @@ func (f *hubFleet) announceMany(nodeID string, count int) {
 	for i := range count {
 		f.Network.Node(nodeID).Announce(world.Name(fmt.Sprint("many-", i)))
 	}
-	pass(5 * time.Second) // The node drops some of a burst, and its list is read.
+	bubble.Pass(5 * time.Second) // The node drops some of a burst, and its list is read.
 	f.Settle()
 }
 
@@ -30,10 +31,10 @@ func (f *hubFleet) crashAndReturn() {
 	f.t.Helper()
 	healthy, _ := f.View().LinkBetween("x", "b")
 	f.a.Kill()
-	pass(8 * time.Second)
+	bubble.Pass(8 * time.Second)
 	f.expectCarrier("b")
 	f.Start(f.a)
-	pass(20 * time.Second)
+	bubble.Pass(20 * time.Second)
 	f.Settle()
 	f.expectCarrier("a")
 	if now, _ := f.View().LinkBetween("x", "b"); now.ID != healthy.ID {
@@ -71,7 +72,7 @@ func TestANodeThatForgetsItsRoutesSlowlyKeepsItsHealthyLink(t *testing.T) {
 			if !call.ListRoutes {
 				return nil
 			}
-			return func(*southbound.Answer) { pass(600 * time.Millisecond) } // After so slow a list, commands get a turn.
+			return func(*southbound.Answer) { bubble.Pass(600 * time.Millisecond) } // After so slow a list, commands get a turn.
 		})
 		f.crashAndReturn()
 	})
@@ -81,12 +82,12 @@ func TestANodeThatForgetsItsRoutesSlowlyKeepsItsHealthyLink(t *testing.T) {
 func TestAKilledHubGetsItsRoutesBeforeTheMessages(t *testing.T) {
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.a.Kill()
-		pass(8 * time.Second)
+		bubble.Pass(8 * time.Second)
 		f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 			if call.NodeID != "a/n" {
 				return nil
 			}
-			return func(*southbound.Answer) { pass(2 * time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(2 * time.Second) }
 		})
 		f.losesNothing(func() { f.Start(f.a) })
 		f.Taps.Set(nil)
@@ -105,14 +106,14 @@ func TestMaybeUndeletableRouteOfANodeWithPeersMovesInOneGo(t *testing.T) {
 		f.announceMany("y/n", 800)
 		f.Network.Node("x/n").WithdrawLate(simulator.Lateness{OnTheWay: 6 * time.Second})
 		f.a.Kill()
-		pass(8 * time.Second)
+		bubble.Pass(8 * time.Second)
 		f.Settle()
 		f.Taps.Record()
 		f.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
-			return func(*southbound.Answer) { pass(roundTrip) }
+			return func(*southbound.Answer) { bubble.Pass(roundTrip) }
 		})
 		f.Start(f.a)
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		f.expectCarrier("a")
 		if moved, gap := longestGap(f.Taps.Pushes("x/n")); moved < 800 || gap > 5*roundTrip {
 			t.Errorf("%d routes have moved, and one was missing for %v", moved, gap)
@@ -187,16 +188,16 @@ func TestADialDoesNotWaitForAListThatWaitsForQuota(t *testing.T) {
 			})
 			for _, id := range []string{"y/n", "a/n", "x/n"} {
 				go func() { _, _ = f.Reconciler().ListRoutes(t.Context(), id) }()
-				pass(1500 * time.Millisecond) // The second list is under way before x asks.
+				bubble.Pass(1500 * time.Millisecond) // The second list is under way before x asks.
 			}
 			f.b.Kill()
-			pass(time.Second)
+			bubble.Pass(time.Second)
 			f.Start(f.b)
-			pass(15 * time.Second) // The slow lists last longer.
+			bubble.Pass(15 * time.Second) // The slow lists last longer.
 			if link := f.Link("x", "b"); link.Status != fsm.LinkApplied {
 				t.Errorf("x dials first: %v; its link is %v", isFirst, link.Status)
 			}
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			f.Settle()
 		})
 	}
@@ -219,10 +220,10 @@ func TestSitesThatSeeFewNamesAreListedTogether(t *testing.T) {
 				return nil
 			}
 			asked[call.NodeID] = time.Now()
-			return func(*southbound.Answer) { pass(time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(time.Second) }
 		})
 		f.a.Kill()
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		mu.Lock()
 		defer mu.Unlock()
 		times := slices.SortedFunc(maps.Values(asked), time.Time.Compare)
@@ -244,22 +245,22 @@ func TestFullStatesQueueAndOvertakeASlowSite(t *testing.T) {
 			case !call.Command.GetReconcile() || len(call.Command.GetRoutesToSet()) < 2700:
 				return nil
 			case sent.Add(1) == 1:
-				return func(*southbound.Answer) { pass(30 * time.Second) }
+				return func(*southbound.Answer) { bubble.Pass(30 * time.Second) }
 			case open.Add(1) > 1:
 				t.Error("two large full states are under way beside the slow one")
 			}
 			return func(*southbound.Answer) {
-				pass(500 * time.Millisecond)
+				bubble.Pass(500 * time.Millisecond)
 				open.Add(-1)
 			}
 		})
 		f.b.Kill()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		f.Start(f.b)
-		if pass(5 * time.Second); sent.Load() != 3 {
+		if bubble.Pass(5 * time.Second); sent.Load() != 3 {
 			t.Errorf("%d of 3 sites have got their full state", sent.Load())
 		}
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		f.Settle()
 	})
 }

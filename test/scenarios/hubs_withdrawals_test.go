@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -42,13 +43,13 @@ func TestTheListOfASiteIsReadAfterItsLastWithdrawal(t *testing.T) {
 		f.announceMany("y/n", 400)
 		f.setDrained(f.b, true)
 		f.b.Kill() // Without a spare no command follows, whose failure could have a list read.
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		f.reportAtPace(15*time.Millisecond, "x/n")
 		f.a.Kill()
-		pass(5900 * time.Millisecond)
+		bubble.Pass(5900 * time.Millisecond)
 		site := f.Network.Node("x/n")
 		before := f.RouteLists(site)
-		if pass(500 * time.Millisecond); f.RouteLists(site) == before {
+		if bubble.Pass(500 * time.Millisecond); f.RouteLists(site) == before {
 			t.Error("no list follows the last withdrawal")
 		}
 	})
@@ -89,16 +90,16 @@ func (m *crashModel) crashHub() {
 	m.reportAtPace(run/time.Duration(m.names), siteIDs...)
 	healthy := m.Link("z", "b").ID
 	m.a.Kill()
-	for began := time.Now(); time.Since(began) < run; pass(time.Duration(m.random.IntN(400)) * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < run; bubble.Pass(time.Duration(m.random.IntN(400)) * time.Millisecond) {
 		m.disturb()
 	}
-	pass(10 * time.Second)
+	bubble.Pass(10 * time.Second)
 	m.Settle()
 	m.expectCarrier("b")
 	m.Start(m.a)
-	pass(10 * time.Second)
+	bubble.Pass(10 * time.Second)
 	m.setDrained(m.a, false) // This ends a hold-down.
-	pass(20 * time.Second)
+	bubble.Pass(20 * time.Second)
 	m.Settle()
 	m.expectCarrier("a")
 	if run < 2500*time.Millisecond && m.Link("z", "b").ID != healthy {

@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -19,7 +20,7 @@ func TestRouteSetTwiceMisleadsOnlyForSecondsInASmallFleet(t *testing.T) {
 		},
 		"another instance starts later": func(b, c *simulator.Node) {
 			b.Withdraw(serviceInstance(1))
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			c.Announce(serviceInstance(2))
 		},
 	} {
@@ -32,9 +33,9 @@ func TestRouteSetTwiceMisleadsOnlyForSecondsInASmallFleet(t *testing.T) {
 				s.Push("a/n", &controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{push.Route(name, link)}})
 				s.Resign()
 				s.Lead()
-				pass(5 * time.Minute)
+				bubble.Pass(5 * time.Minute)
 				mislead(b, c)
-				if pass(5 * time.Second); world.Routes(a)[name.String()+" over "+link] {
+				if bubble.Pass(5 * time.Second); world.Routes(a)[name.String()+" over "+link] {
 					t.Error("the route is still there")
 				}
 			})

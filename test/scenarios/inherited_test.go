@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -25,11 +26,11 @@ func TestARouteThatAnEarlierLeaderSetTwiceGoesWhenItsNameMoves(t *testing.T) {
 		s.Push("a/n", &controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{push.Route(world.Key(name), s.Link("a", "b").ID)}})
 		s.Resign()
 		s.Lead()
-		pass(5 * time.Minute)
+		bubble.Pass(5 * time.Minute)
 		c.Announce(name)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		b.Withdraw(name)
-		if pass(30 * time.Second); s.Network.Share("a/n", name) != 1 {
+		if bubble.Pass(30 * time.Second); s.Network.Share("a/n", name) != 1 {
 			t.Errorf("a share of %v arrives", s.Network.Share("a/n", name))
 		}
 	})
@@ -46,11 +47,11 @@ func TestARouteThatAnEarlierLeaderSetTwiceGoesWhenItsInstanceIsReplaced(t *testi
 		s.Push("a/n", &controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{push.Route(world.Key(ended), link)}})
 		s.Resign()
 		s.Lead()
-		pass(5 * time.Minute)
+		bubble.Pass(5 * time.Minute)
 		b.Withdraw(ended)
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		c.Announce(next)
-		if pass(30 * time.Second); world.Routes(a)[world.Key(ended).String()+" over "+link] {
+		if bubble.Pass(30 * time.Second); world.Routes(a)[world.Key(ended).String()+" over "+link] {
 			t.Error("the route of the ended instance is still there")
 		}
 	})
@@ -66,7 +67,7 @@ func TestInheritedNamesThatMoveCostALargeFleetFewLists(t *testing.T) {
 		s.Settle()
 		s.Resign()
 		s.Lead()
-		pass(5 * time.Minute)
+		bubble.Pass(5 * time.Minute)
 		var lists atomic.Int32
 		s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 			if call.ListRoutes && call.NodeID == a.ID() {
@@ -76,9 +77,9 @@ func TestInheritedNamesThatMoveCostALargeFleetFewLists(t *testing.T) {
 		})
 		for i := range 60 {
 			c.Announce(world.Name(fmt.Sprint("m", i)))
-			pass(500 * time.Millisecond)
+			bubble.Pass(500 * time.Millisecond)
 			b.Withdraw(world.Name(fmt.Sprint("m", i)))
-			pass(500 * time.Millisecond)
+			bubble.Pass(500 * time.Millisecond)
 		}
 		if got := lists.Load(); got < 3 || got > 8 {
 			t.Errorf("%d lists for 60 moves in a minute, want about one in 15 s", got)
@@ -91,15 +92,15 @@ func TestInheritedRoutesThatHaveMovedAndReturnedMoveAgainWithoutAList(t *testing
 	withHubs(t, world.Options{Reconciler: reconciler.Options{LongList: 1}}, func(t *testing.T, f *hubFleet) {
 		moveTo := func(hub string) {
 			f.setDrained(f.a, hub == "b")
-			pass(5 * time.Second)
+			bubble.Pass(5 * time.Second)
 			f.expectCarrier(hub)
 		}
 		f.Resign()
 		f.Lead()
-		pass(5 * time.Minute)
+		bubble.Pass(5 * time.Minute)
 		moveTo("b")
 		moveTo("a")
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		f.Taps.Record()
 		if moveTo("b"); lists(f.World, "x/n") != 0 {
 			t.Errorf("the routes of site x were read %d times during the move, want never", lists(f.World, "x/n"))
@@ -124,7 +125,7 @@ func withRouteSetTwiceAnd(t *testing.T, options reconciler.Options, play func(t 
 		s.Push("a/n", &controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{route}})
 		s.Resign()
 		s.Lead()
-		pass(5 * time.Minute)
+		bubble.Pass(5 * time.Minute)
 		play(t, s, a, b, c)
 	})
 }
@@ -146,16 +147,16 @@ func TestRouteSetTwiceGoesInALargeFleetOnceItTakesSessions(t *testing.T) {
 				route := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
 				if test.startsFirst {
 					host.Announce(serviceInstance(2))
-					pass(time.Minute)
+					bubble.Pass(time.Minute)
 				}
 				b.Withdraw(serviceInstance(1))
 				if !test.startsFirst {
-					if pass(time.Hour); !world.Routes(a)[route] {
+					if bubble.Pass(time.Hour); !world.Routes(a)[route] {
 						t.Fatal("the route has not outlasted its deletion")
 					}
 					host.Announce(serviceInstance(2))
 				}
-				if pass(20 * time.Second); world.Routes(a)[route] {
+				if bubble.Pass(20 * time.Second); world.Routes(a)[route] {
 					t.Error("the route of the ended instance is still there")
 				}
 			})
@@ -167,16 +168,16 @@ func TestRouteSetTwiceGoesInALargeFleetOnceItTakesSessions(t *testing.T) {
 func TestRouteSetTwiceGoesWhenAnotherInstanceGetsANewPath(t *testing.T) {
 	withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, c *simulator.Node) {
 		s.SetTopology(world.Segment("default", "a~b", "b~c"))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		c.Announce(serviceInstance(2))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		route := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
 		b.Withdraw(serviceInstance(1))
-		if pass(time.Minute); !world.Routes(a)[route] {
+		if bubble.Pass(time.Minute); !world.Routes(a)[route] {
 			t.Fatal("the route has not outlasted its deletion")
 		}
 		s.SetTopology(world.Segment("default", "a~b", "a~c"))
-		if pass(time.Minute); world.Routes(a)[route] {
+		if bubble.Pass(time.Minute); world.Routes(a)[route] {
 			t.Error("the route of the ended instance is still there")
 		}
 	})
@@ -187,9 +188,9 @@ func TestInheritedInstanceThatIsReplacedInItsGroupCostsNoList(t *testing.T) {
 	withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, _ *simulator.Node) {
 		s.Taps.Record()
 		b.Withdraw(serviceInstance(1))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		b.Announce(serviceInstance(2))
-		if pass(time.Minute); lists(s.World, a.ID()) != 0 {
+		if bubble.Pass(time.Minute); lists(s.World, a.ID()) != 0 {
 			t.Errorf("the routes of node a were read %d times, want never", lists(s.World, a.ID()))
 		}
 	})
@@ -201,15 +202,15 @@ func TestRouteSetTwiceGoesAfterItsInstanceHasReturnedAndEndedAgain(t *testing.T)
 		route := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
 		s.Taps.Record()
 		b.Withdraw(serviceInstance(1))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		b.Announce(serviceInstance(1))
-		if pass(time.Minute); lists(s.World, a.ID()) != 0 {
+		if bubble.Pass(time.Minute); lists(s.World, a.ID()) != 0 {
 			t.Errorf("the return has cost %d lists, which can prove nothing", lists(s.World, a.ID()))
 		}
 		b.Withdraw(serviceInstance(1))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		c.Announce(serviceInstance(2))
-		if pass(20 * time.Second); world.Routes(a)[route] {
+		if bubble.Pass(20 * time.Second); world.Routes(a)[route] {
 			t.Error("the route of the ended instance is still there")
 		}
 	})
@@ -220,13 +221,13 @@ func TestRouteSetTwiceGoesAfterItsInstanceHasReturnedAheadOfTheList(t *testing.T
 	withRouteSetTwiceAnd(t, reconciler.Options{}, func(t *testing.T, s *sites, a, b, c *simulator.Node) {
 		route := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
 		b.Withdraw(serviceInstance(1))
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		b.Announce(serviceInstance(1))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		b.Withdraw(serviceInstance(1))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		c.Announce(serviceInstance(2))
-		if pass(20 * time.Second); world.Routes(a)[route] {
+		if bubble.Pass(20 * time.Second); world.Routes(a)[route] {
 			t.Error("the route of the ended instance is still there")
 		}
 	})
@@ -240,17 +241,17 @@ func TestUnprovenDeletionIsRememberedWhenTheSidecarMoves(t *testing.T) {
 			w.Join(fmt.Sprint("unlinked-", i), "n")
 		}
 		a.Announce(serviceInstance(1))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		w.Resign()
 		w.Lead()
-		pass(3 * time.Minute)
+		bubble.Pass(3 * time.Minute)
 		a.Withdraw(serviceInstance(1))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		lists := countNodeLists(w, b)
 		w.CloseStream(b)
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		b.Announce(serviceInstance(2))
-		if pass(20 * time.Second); lists() != 1 {
+		if bubble.Pass(20 * time.Second); lists() != 1 {
 			t.Errorf("the routes of node b were read %d times, want once", lists())
 		}
 	})
@@ -262,18 +263,18 @@ func TestHarmlessDeletionsOfInheritedRoutesCostOneListForAThousand(t *testing.T)
 		const count = 1500
 		for id := range uint64(count) {
 			a.Announce(serviceInstance(id + 1))
-			pass(20 * time.Millisecond)
+			bubble.Pass(20 * time.Millisecond)
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		w.Resign()
 		w.Lead()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		w.Taps.Record()
 		for id := range uint64(count) {
 			a.Withdraw(serviceInstance(id + 1))
-			pass(100 * time.Millisecond)
+			bubble.Pass(100 * time.Millisecond)
 		}
-		if pass(time.Minute); lists(w, b.ID()) != 1 {
+		if bubble.Pass(time.Minute); lists(w, b.ID()) != 1 {
 			t.Errorf("the routes of node b were read %d times, want once", lists(w, b.ID()))
 		}
 	})
@@ -283,14 +284,14 @@ func TestHarmlessDeletionsOfInheritedRoutesCostOneListForAThousand(t *testing.T)
 func TestDeletionOfATakeoversRouteIsCheckedIfItCouldTakeSessions(t *testing.T) {
 	large(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		b.Announce(serviceInstance(2))
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		w.Resign()
 		w.Lead()
 		a.Announce(serviceInstance(1))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		w.Taps.Record()
 		a.Withdraw(serviceInstance(1))
-		if pass(20 * time.Second); lists(w, b.ID()) != 1 {
+		if bubble.Pass(20 * time.Second); lists(w, b.ID()) != 1 {
 			t.Errorf("the routes of node b were read %d times, want once", lists(w, b.ID()))
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -24,7 +25,7 @@ func TestRestoreClosesNoCircleThroughALateSite(t *testing.T) {
 				s.Settle()
 				s.Isolate(late, true)
 				s.ForceRestore(saved)
-				pass(2 * time.Minute)
+				bubble.Pass(2 * time.Minute)
 				for from, to := range map[string]string{"a/n": "c/n", "c/n": "a/n"} {
 					got, err := s.Network.Deliver(from, room[0])
 					if err != nil || got.Looped || got.Arrived[to] != 1 {
@@ -54,14 +55,14 @@ func TestRoutesKeptForALateNodeGoWhenItDeparts(t *testing.T) {
 		s.Isolate(late, true)
 		s.Outage(func() { late.Withdraw(name) })
 		s.ForceRestore(saved)
-		pass(2 * time.Minute)
+		bubble.Pass(2 * time.Minute)
 		route := world.Key(name).String() + " over " + s.Link("a", "c").ID
 		if !world.Routes(s.Network.Node("c/n"))[route] {
 			t.Fatal("the route is not kept")
 		}
 		s.KillSidecar(late)
 		late.Kill()
-		if pass(30 * time.Second); !departed(s.World, late.ID()) {
+		if bubble.Pass(30 * time.Second); !departed(s.World, late.ID()) {
 			t.Fatal("the late node has not departed")
 		}
 		if world.Routes(s.Network.Node("c/n"))[route] {

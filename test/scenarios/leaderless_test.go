@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -19,7 +20,7 @@ func TestLinkThatIsDialledWithoutALeaderWorksBothWays(t *testing.T) {
 		},
 		"the source reconnects twice": func(source, _ *simulator.Node) {
 			source.CloseStream()
-			pass(5 * time.Second)
+			bubble.Pass(5 * time.Second)
 			source.CloseStream()
 		},
 		"the accepting end reconnects, and keeps its routes": func(_, acceptor *simulator.Node) { acceptor.CloseStream() },
@@ -33,7 +34,7 @@ func TestLinkThatIsDialledWithoutALeaderWorksBothWays(t *testing.T) {
 				w.Settle()
 				w.Resign()
 				reconnect(source, acceptor)
-				pass(4 * time.Second)
+				bubble.Pass(4 * time.Second)
 				if there, back := arrivals(t, w, source.ID(), y, acceptor.ID()), arrivals(t, w, acceptor.ID(), x, source.ID()); there != 1 || back != 1 {
 					t.Errorf("%d arrivals at the accepting end, and %d at the source", there, back)
 				}
@@ -57,11 +58,11 @@ func TestLeaderThatComesWhileAReplicaReadsListsSetsTheRoutesAlone(t *testing.T) 
 		w.Settle()
 		w.Resign()
 		source.CloseStream()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		acceptor.Stall(true)
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		w.Lead()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		acceptor.Stall(false)
 		w.Settle()
 		if doubled := w.Network.Duplicates(); len(doubled) > 0 {

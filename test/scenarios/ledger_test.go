@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
@@ -21,16 +22,16 @@ func largeAndHeld(t *testing.T, play func(t *testing.T, w *world.World, a, b *si
 	t.Helper()
 	options := world.Options{Reconciler: reconciler.Options{LongList: 1, ReconcilePeriod: 24 * time.Hour}, Journal: true}
 	world.Run(t, options, func(t *testing.T, w *world.World) {
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		a, b := w.Join("a", "n", world.WithSidecar, world.NoExternal), w.Join("b", "n", world.WithSidecar)
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		a.Announce(world.Name("x"))
 		a.Announce(world.Name("y"))
 		b.Announce(world.Name("of b"))
-		pass(5 * time.Minute)
+		bubble.Pass(5 * time.Minute)
 		link := w.Link("a", "b").ID
 		play(t, w, a, b)
-		pass(2 * time.Minute)
+		bubble.Pass(2 * time.Minute)
 		if defects, doubled := w.Defects(), w.Network.Duplicates(); len(defects)+len(doubled) > 0 {
 			t.Errorf("defects: %v, set twice: %v", defects, doubled)
 		}
@@ -91,11 +92,11 @@ func TestAChangeOfLeaderOrReplicaNeedsNoRouteList(t *testing.T) {
 					a.Announce(world.Name("new"))
 					a.Withdraw(world.Name("x"))
 					b.Announce(world.Name("new of b"))
-					pass(100 * time.Millisecond)
+					bubble.Pass(100 * time.Millisecond)
 				})
-				pass(3 * time.Second)
+				bubble.Pass(3 * time.Second)
 				a.Withdraw(world.Name("y")) // The name is from before the change, and its end needs no list either.
-				pass(time.Second)
+				bubble.Pass(time.Second)
 				wantRouted(t, w, b, "new", true)
 				wantRouted(t, w, a, "new of b", true)
 				wantRouted(t, w, b, "x", false)
@@ -103,7 +104,7 @@ func TestAChangeOfLeaderOrReplicaNeedsNoRouteList(t *testing.T) {
 				if lists() != 0 || len(world.Routes(b)) != 1 {
 					t.Errorf("%d route lists were made, and node b has the routes %v", lists(), world.Routes(b))
 				}
-				if pass(time.Minute); lists() != 2 {
+				if bubble.Pass(time.Minute); lists() != 2 {
 					t.Errorf("%d route lists have checked the two ledgers", lists())
 				}
 			})
@@ -125,15 +126,15 @@ func TestACommandInFlightIsNeitherLostNorRepeated(t *testing.T) {
 						if !arrived {
 							call.Command = nil
 						}
-						return func(*southbound.Answer) { pass(4 * time.Second) }
+						return func(*southbound.Answer) { bubble.Pass(4 * time.Second) }
 					})
 					a.Announce(world.Name("new"))
 					a.Withdraw(world.Name("x"))
-					pass(100 * time.Millisecond)
+					bubble.Pass(100 * time.Millisecond)
 					w.Taps.Set(nil)
 					lists := countNodeLists(w, a, b)
-					change(w, []*simulator.Node{a, b}, func() { pass(100 * time.Millisecond) })
-					pass(5 * time.Second)
+					change(w, []*simulator.Node{a, b}, func() { bubble.Pass(100 * time.Millisecond) })
+					bubble.Pass(5 * time.Second)
 					wantRouted(t, w, b, "new", true)
 					if lists() != 0 || len(world.Routes(b)) != 2 {
 						t.Errorf("%d route lists were made, and node b has the routes %v", lists(), world.Routes(b))
@@ -150,10 +151,10 @@ func TestAnUnconfirmedNoticeIsSentAgainHoweverOld(t *testing.T) {
 		w.Replica().Stall(true)
 		a.Announce(world.Name("new"))
 		a.Withdraw(world.Name("x"))
-		pass(2 * time.Minute)
+		bubble.Pass(2 * time.Minute)
 		lists := countNodeLists(w, a)
 		w.Crash()
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		wantRouted(t, w, b, "new", true)
 		wantRouted(t, w, b, "x", false)
 		if lists() != 0 {
@@ -167,11 +168,11 @@ func TestConfirmedNoticesLeaveCapacityForFurtherOnes(t *testing.T) {
 	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		for i := range 200 {
 			a.Announce(world.Name(fmt.Sprint("agent ", i)))
-			pass(100 * time.Millisecond)
+			bubble.Pass(100 * time.Millisecond)
 		}
 		lists := countNodeLists(w, a)
 		w.Outage(func() { a.Announce(world.Name("new")) })
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		if wantRouted(t, w, b, "new", true); lists() != 0 {
 			t.Errorf("node a has made %d route lists", lists())
 		}
@@ -183,11 +184,11 @@ func TestMoreNoticesThanALedgerKeepsAreRepeatedFromTheList(t *testing.T) {
 		w.Outage(func() {
 			for i := range 200 {
 				a.Announce(world.Name(fmt.Sprint("agent ", i)))
-				pass(100 * time.Millisecond)
+				bubble.Pass(100 * time.Millisecond)
 			}
 			a.Withdraw(world.Name("x"))
 		})
-		pass(12 * time.Second)
+		bubble.Pass(12 * time.Second)
 		wantRouted(t, w, b, "agent 0", true)
 		wantRouted(t, w, b, "agent 199", true)
 		wantRouted(t, w, b, "x", false)
@@ -200,10 +201,10 @@ func TestALedgerDoesNotHideARestore(t *testing.T) {
 		saved := w.Save()
 		a.Announce(world.Name("new"))
 		a.Withdraw(world.Name("x"))
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		w.Restore(saved)
 		w.Crash()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		wantRouted(t, w, b, "new", true)
 		wantRouted(t, w, b, "x", false)
 	})
@@ -212,7 +213,7 @@ func TestALedgerDoesNotHideARestore(t *testing.T) {
 func TestRoutesThatEndBehindALedgersBackAreFound(t *testing.T) {
 	largeAndHeld(t, func(t *testing.T, w *world.World, _, b *simulator.Node) {
 		w.Outage(b.Forget)
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		wantRouted(t, w, b, "x", true)
 	})
 }
@@ -221,11 +222,11 @@ func TestANameOutlivesAnOverlappingRestartDuringAnOutage(t *testing.T) {
 	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		w.Outage(func() {
 			a.Announce(world.Name("x"))
-			pass(100 * time.Millisecond)
+			bubble.Pass(100 * time.Millisecond)
 			a.Withdraw(world.Name("x"))
 		})
 		for range 30 {
-			pass(time.Second)
+			bubble.Pass(time.Second)
 			wantRouted(t, w, b, "x", true)
 		}
 	})
@@ -235,11 +236,11 @@ func TestANameOutlivesAnOverlappingRestartDuringAnOutage(t *testing.T) {
 func TestANameOutlivesOneOfTwoApplicationsAfterAMove(t *testing.T) {
 	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		w.CloseStream(a)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		a.Announce(world.Name("x"))
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		a.Withdraw(world.Name("x"))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		wantRouted(t, w, b, "x", true)
 	})
 }
@@ -251,16 +252,16 @@ func TestAListThatTheLastDriverWantedIsReadAfterAMove(t *testing.T) {
 			if !call.ListRoutes {
 				return nil
 			}
-			return func(*southbound.Answer) { pass(4 * time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(4 * time.Second) }
 		})
 		lists := countNodeLists(w, a)
 		announceBurst(a)
-		if pass(2 * time.Second); lists() != 1 {
+		if bubble.Pass(2 * time.Second); lists() != 1 {
 			t.Fatalf("the burst has caused %d route lists", lists())
 		}
 		w.Taps.Set(nil)
 		w.CloseStream(a)
-		if pass(5 * time.Second); lists() != 2 {
+		if bubble.Pass(5 * time.Second); lists() != 2 {
 			t.Errorf("%d route lists have followed the move, want 1", lists()-1)
 		}
 	})
@@ -269,7 +270,7 @@ func TestAListThatTheLastDriverWantedIsReadAfterAMove(t *testing.T) {
 func announceBurst(node *simulator.Node) {
 	for i := range 70 {
 		node.Announce(world.Name(fmt.Sprint("agent ", i)))
-		pass(time.Millisecond)
+		bubble.Pass(time.Millisecond)
 	}
 }
 
@@ -279,9 +280,9 @@ func TestANameThatARepetitionLacksEndsBeforeTheRecallIsChecked(t *testing.T) {
 		w.Outage(func() {
 			announceBurst(a)
 			a.Withdraw(world.Name("x"))
-			pass(100 * time.Millisecond)
+			bubble.Pass(100 * time.Millisecond)
 		})
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		wantRouted(t, w, b, "x", false)
 	})
 }
@@ -294,10 +295,10 @@ func TestANodeIsUnreadUntilAListHasCheckedItsRecall(t *testing.T) {
 		}
 		w.Resign()
 		w.Lead()
-		if pass(5 * time.Second); unread() != 2 {
+		if bubble.Pass(5 * time.Second); unread() != 2 {
 			t.Errorf("%v nodes are unread after the recalls", unread())
 		}
-		if pass(time.Minute); unread() != 0 {
+		if bubble.Pass(time.Minute); unread() != 0 {
 			t.Errorf("%v nodes are unread after the lists", unread())
 		}
 	})

@@ -9,7 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -27,7 +28,7 @@ func TestLimitLetsANameInWhenThereIsCapacity(t *testing.T) {
 		a, b := w.Join("a", "n"), w.Join("b", "n")
 		want := func(routes int) {
 			t.Helper()
-			if pass(10 * time.Second); len(world.Routes(b)) != routes {
+			if bubble.Pass(10 * time.Second); len(world.Routes(b)) != routes {
 				t.Fatalf("routes: %v, want %d", world.Routes(b), routes)
 			}
 		}
@@ -65,7 +66,7 @@ func TestLimitLetsANameInWhenAnotherNodeMakesRoom(t *testing.T) {
 				small, large := w.Join("a", "small"), w.Join("a", "large")
 				want := func(names int) {
 					t.Helper()
-					pass(5 * time.Second)
+					bubble.Pass(5 * time.Second)
 					if got := len(slices.Collect(w.View().NamesOf(large.ID()))); got != names {
 						t.Fatalf("%d names are known, want %d", got, names)
 					}
@@ -74,24 +75,24 @@ func TestLimitLetsANameInWhenAnotherNodeMakesRoom(t *testing.T) {
 				for i := range 3 {
 					small.Announce(world.Name(fmt.Sprint("small-", i)))
 				}
-				pass(time.Second)
+				bubble.Pass(time.Second)
 				for i := range 5 {
 					large.Announce(world.Name(fmt.Sprint("large-", i)))
 				}
 				want(0)
 				w.Taps.Record()
-				if pass(time.Minute); len(w.Taps.Pushes(large.ID())) > 2 {
+				if bubble.Pass(time.Minute); len(w.Taps.Pushes(large.ID())) > 2 {
 					t.Errorf("a node without room is asked %d times", len(w.Taps.Pushes(large.ID())))
 				}
 				small.Withdraw(world.Name("small-0"))
 				want(1)
 				w.Resign()
 				w.Lead()
-				pass(time.Minute)
+				bubble.Pass(time.Minute)
 				small.Withdraw(world.Name("small-1"))
 				want(2)
 				small.Withdraw(world.Name("small-2"))
-				pass(time.Millisecond)
+				bubble.Pass(time.Millisecond)
 				limit(w, 10) // The fleet is not quite full when the limit rises.
 				want(5)
 				w.Settle()
@@ -117,18 +118,18 @@ func TestLimitLetsAllNamesInAtOnceThatFit(t *testing.T) {
 						node.Announce(world.Name(node.ID() + "-2"))
 						nodes = append(nodes, node)
 					}
-					pass(time.Minute)
+					bubble.Pass(time.Minute)
 					return nodes
 				}
 				inside := start("in")
 				start("out")
 				// The replica tells of the first room. Only the leader knows who waits for the second.
 				for _, ending := range []string{"-1", "-2"} {
-					pass(30 * time.Minute) // Each sweep finds the same names missing.
+					bubble.Pass(30 * time.Minute) // Each sweep finds the same names missing.
 					for _, node := range inside {
 						node.Withdraw(world.Name(node.ID() + ending))
 					}
-					if pass(3 * time.Second); w.View().NameCount() != 2*waiting {
+					if bubble.Pass(3 * time.Second); w.View().NameCount() != 2*waiting {
 						t.Errorf("after %s, %d names are known, want %d", ending, w.View().NameCount(), 2*waiting)
 					}
 				}

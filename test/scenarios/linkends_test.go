@@ -7,6 +7,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -22,11 +23,11 @@ func TestNodeIsNotSentToAnEndpointThatDiedRightAfterItsTest(t *testing.T) {
 			}
 			return func(*southbound.Answer) {
 				b.Kill()
-				pass(roundTrip)
+				bubble.Pass(roundTrip)
 			}
 		})
 		s.add("a", "n", world.NoExternal)
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		if commands := s.Taps.Commands("a/n"); len(commands) != 1 || commands[0].GetReconcile() {
 			t.Errorf("the node was to get only the test dial, and got %v", commands)
 		}
@@ -42,7 +43,7 @@ func TestSourceWithoutRoutesDoesNotVouchForAGateway(t *testing.T) {
 		s.Settle()
 		gateway := s.gateway("b", "a")
 		s.cutOff(gateway)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if !departed(s.World, gateway.ID()) {
 			t.Error("the gateway has not departed")
 		}
@@ -58,7 +59,7 @@ func TestGatewayWithALinkThatIsDownIsNotVouchedFor(t *testing.T) {
 		s.add("hub", "n2")
 		s.Settle()
 		s.cutOff(gateway)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if departed(s.World, gateway.ID()) {
 			t.Fatal("the gateway has departed although its links stand")
 		}

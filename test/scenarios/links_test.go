@@ -11,8 +11,9 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/simulator"
-	"github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -53,7 +54,7 @@ func TestListsAreReadAfterARegistration(t *testing.T) {
 		start := time.Now()
 		a := w.Join("a", "n")
 		w.Converge()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		var seconds []int
 		for _, push := range w.Taps.Pushes(a.ID()) {
 			if push.Command != nil && len(push.Command.GetConnectionsToCreate()) > 0 {
@@ -83,12 +84,12 @@ func TestListsAreReadAfterTheLastRegistration(t *testing.T) {
 			world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 				w.Join("b", "n") // a node without links is not asked again
 				a := w.Join("a", "n")
-				pass(between)
+				bubble.Pass(between)
 				a.CloseStream()
 				w.Converge()
 				w.Taps.Record()
 				session, _ := w.Record(a.ID()).CommandSession()
-				pass(time.Minute)
+				bubble.Pass(time.Minute)
 				var tenths []int
 				for _, push := range w.Taps.Pushes(a.ID()) {
 					if push.Connections {
@@ -146,14 +147,14 @@ func TestRoutesWaitForTheClaim(t *testing.T) {
 		b.LoseClaims(true)
 		a.LoseClaims(true)
 		w.Start(b)
-		pass(1900 * time.Millisecond)
+		bubble.Pass(1900 * time.Millisecond)
 		if link := w.Link("a", "b"); link.Status != fsm.LinkConnecting || link.SourceNode != a.ID() {
 			t.Fatalf("link is %s from %s, expected a dialled one without a claim", link.Status, link.SourceNode)
 		}
 		if commands := w.Taps.Commands(b.ID()); len(commands) > 0 {
 			t.Errorf("node b was sent %v before its link was claimed", commands)
 		}
-		pass(200 * time.Millisecond)
+		bubble.Pass(200 * time.Millisecond)
 		if err := applied(w, "a", "b")(); err != nil {
 			t.Errorf("2 s after the dial the source's list was not read: %v", err)
 		}
@@ -173,7 +174,7 @@ func TestLinkKeepsItsIDWhenItsEndMoves(t *testing.T) {
 				id := w.Link("a", "b").ID
 				for i := range 3 {
 					b.Kill()
-					pass(time.Second)
+					bubble.Pass(time.Second)
 					if err := b.SetEndpoints(fmt.Sprintf("n.b.internal:%d", i+2), fmt.Sprintf("n.b.example:%d", i+2)); err != nil {
 						t.Fatal(err)
 					}
@@ -213,7 +214,7 @@ func TestFailedLinkIsDialledAgain(t *testing.T) {
 		if link := w.Link("a", "b"); !strings.Contains(link.StatusMessage, "Connection failed") || !strings.Contains(link.StatusMessage, "external_endpoint") {
 			t.Errorf("status is %q, expected the node's own words", link.StatusMessage)
 		}
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		count := 0
 		for _, command := range w.Taps.Commands(a.ID()) {
 			count += len(command.GetConnectionsToCreate())
@@ -344,7 +345,7 @@ func TestALinkIsDialledWhenTheOtherGroupIsBack(t *testing.T) {
 		})
 		b.Kill()
 		b.RefuseConnections(false)
-		pass(8 * time.Second)
+		bubble.Pass(8 * time.Second)
 		w.Start(b)
 		w.Eventually("the link stands", 3*time.Second, applied(w, "a", "b"))
 		w.Settle()
@@ -362,7 +363,7 @@ func TestNoDialWithCredentialsWhileTheOtherEndIsNotReached(t *testing.T) {
 		a := w.Join("a", "n", world.NoExternal, func(o *simulator.NodeOptions) {
 			o.OutboundCredentials = []string{"https://n.secure.example:1"}
 		})
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		for _, command := range w.Taps.Commands(a.ID()) {
 			if len(command.GetConnectionsToCreate()) > 0 {
 				t.Errorf("it is told to dial: %v", command)

@@ -9,9 +9,10 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -31,13 +32,13 @@ func TestUnclaimedLinkIsReplaced(t *testing.T) {
 		b := w.AddNode("b", "n")
 		b.LoseClaims(true)
 		w.Start(b)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		first := w.Link("a", "b").ID
-		pass(28 * time.Second)
+		bubble.Pass(28 * time.Second)
 		if id := w.Link("a", "b").ID; id != first {
 			t.Error("the link was replaced before 30 s had passed")
 		}
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		if id := w.Link("a", "b").ID; id == first {
 			t.Error("the link was not replaced 30 s after its dial")
 		}
@@ -90,7 +91,7 @@ func TestDisputedEndIsSettledByTheSource(t *testing.T) {
 		world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 			link := setUp(w)
 			claim(w, "b/n2", link.ID)
-			pass(time.Second)
+			bubble.Pass(time.Second)
 			if now := w.Link("a", "b"); now.ID != link.ID || now.DestNode != "b/n1" || now.DisputedBy != "" {
 				t.Errorf("link ends at %s, disputed by %q", now.DestNode, now.DisputedBy)
 			}
@@ -110,7 +111,7 @@ func TestDisputedEndIsSettledByTheSource(t *testing.T) {
 				}
 			})
 			claim(w, "b/n2", link.ID)
-			pass(time.Second)
+			bubble.Pass(time.Second)
 			if now := w.Link("a", "b"); now.ID != link.ID || now.DestNode != "b/n2" || now.DisputedBy != "" {
 				t.Errorf("link ends at %s, disputed by %q", now.DestNode, now.DisputedBy)
 			}
@@ -176,7 +177,7 @@ func TestLostLinkIsFound(t *testing.T) {
 			w.Join("b", "n")
 			w.Settle()
 			w.Network.Break(w.Link("a", "b").ID)
-			pass(3 * time.Minute)
+			bubble.Pass(3 * time.Minute)
 			if len(w.Network.Links()) != 1 {
 				t.Error("three sweeps did not find it")
 			}
@@ -189,7 +190,7 @@ func TestLostLinkIsFound(t *testing.T) {
 			w.Settle()
 			w.Network.Break(w.Link("a", "b").ID)
 			w.Taps.Record()
-			pass(time.Hour)
+			bubble.Pass(time.Hour)
 			if pushes := len(w.Taps.Pushes("a/n")) + len(w.Taps.Pushes("b/n")); pushes > 0 {
 				t.Errorf("%d requests were sent", pushes)
 			}
@@ -252,7 +253,7 @@ func TestAFailedDialIsNotHiddenByALateClaim(t *testing.T) {
 			return nil
 		})
 		w.SetTopology(world.Segment("default", "*~*"))
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 		if link := w.Link("a", "b"); link.Status != fsm.LinkConnecting {
 			t.Fatalf("link is %s", link.Status)
 		}
@@ -271,7 +272,7 @@ func TestAFailedDialIsNotHiddenByALateClaim(t *testing.T) {
 			}
 			return nil
 		})
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if link := w.Link("a", "b"); link.Status == fsm.LinkApplied {
 			t.Errorf("a link without a connection is %s: %+v, %v", link.Status, link, w.Network.Links())
 		}

@@ -15,6 +15,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -48,7 +49,7 @@ func TestANewLeaderReadsTheListsOfNodesWithLinks(t *testing.T) {
 		if w.Link("a", "b").PeerOf("b/n") == unlinked {
 			unlinked = "a/n1"
 		}
-		pass(2 * time.Minute) // nobody has registered of late
+		bubble.Pass(2 * time.Minute) // nobody has registered of late
 		w.Resign()
 		w.Taps.Record()
 		w.Lead()
@@ -86,14 +87,14 @@ func TestANewLeaderReadsTheListsOfWhoRegisteredJustBefore(t *testing.T) {
 			if call.NodeID != unlinked.ID() || call.Command != nil {
 				return nil
 			}
-			return func(*southbound.Answer) { pass(10 * time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(10 * time.Second) }
 		})
 		unlinked.CloseStream()
 		unlinked.Withdraw(x)
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		w.Resign()
 		w.Taps.Set(nil)
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		if _, found := w.View().NameRecord(world.Key(x)); !found {
 			t.Fatal("the lists were read before")
 		}
@@ -117,7 +118,7 @@ func TestANewLeaderSpreadsTheListsOfWhoRegisteredJustBefore(t *testing.T) {
 		for i := range nodes {
 			ids = append(ids, w.Join("a", fmt.Sprint("n", i)).ID())
 		}
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		w.Resign()
 		w.Taps.Record()
 		w.Lead()
@@ -129,11 +130,11 @@ func TestANewLeaderSpreadsTheListsOfWhoRegisteredJustBefore(t *testing.T) {
 			}
 			return count
 		}
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		if count := read(); count < nodes/10 || count > nodes/2 {
 			t.Errorf("in the first third of the time the lists of %d of %d nodes were read", count, nodes)
 		}
-		pass(21 * time.Second)
+		bubble.Pass(21 * time.Second)
 		if count := read(); count != nodes {
 			t.Errorf("the lists of %d of %d nodes were read", count, nodes)
 		}
@@ -148,9 +149,9 @@ func TestANewLeaderReadsTheListsBehindABurst(t *testing.T) {
 		w.Resign()
 		for i := range 70 { // a burst has more than 64 messages
 			a.Announce(world.Name(fmt.Sprint(i)))
-			pass(time.Millisecond) // so that the node drops nothing
+			bubble.Pass(time.Millisecond) // so that the node drops nothing
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		w.Taps.Record()
 		w.Lead()
 		w.Eventually("the lists are read", time.Minute, func() error { return listed(w, a.ID()) })
@@ -167,10 +168,10 @@ func TestSweepsOfANewLeaderReadTheRoutesOfEachNode(t *testing.T) {
 			node := w.Join("a", fmt.Sprint("n", i))
 			ids = append(ids, node.ID())
 		}
-		pass(2 * time.Minute) // nobody has registered of late
+		bubble.Pass(2 * time.Minute) // nobody has registered of late
 		w.Resign()
 		w.Lead()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		w.Taps.Record()
 		read := func() (count int) {
 			for _, id := range ids {
@@ -180,11 +181,11 @@ func TestSweepsOfANewLeaderReadTheRoutesOfEachNode(t *testing.T) {
 			}
 			return count
 		}
-		pass(5 * time.Minute)
+		bubble.Pass(5 * time.Minute)
 		if count := read(); count < 5 || count > 15 {
 			t.Errorf("the routes of %d of %d nodes were read in half of the time", count, len(ids))
 		}
-		pass(6 * time.Minute)
+		bubble.Pass(6 * time.Minute)
 		if count := read(); count != len(ids) {
 			t.Errorf("the routes of %d of %d nodes were read", count, len(ids))
 		}
@@ -217,7 +218,7 @@ func TestANewLeaderSendsNothingBeforeTheLists(t *testing.T) {
 				return nil
 			}
 			return func(*southbound.Answer) {
-				pass(time.Second) // so the other lists wait for their turn
+				bubble.Pass(time.Second) // so the other lists wait for their turn
 				mu.Lock()
 				defer mu.Unlock()
 				read[call.NodeID] = true
@@ -243,13 +244,13 @@ func TestListsAreReadBehindABurst(t *testing.T) {
 		w.Settle() // what was announced before would be doubted when it is withdrawn
 		for i := range names {
 			a.Announce(world.Name(fmt.Sprint(i)))
-			pass(time.Millisecond) // so that the node drops nothing
+			bubble.Pass(time.Millisecond) // so that the node drops nothing
 		}
 		w.Settle()
 		w.Taps.Record()
 		for i := range names {
 			a.Withdraw(world.Name(fmt.Sprint(i)))
-			pass(time.Millisecond)
+			bubble.Pass(time.Millisecond)
 		}
 		w.Eventually("the lists are read", time.Minute, func() error { return listed(w, a.ID()) })
 		w.Settle()
@@ -271,7 +272,7 @@ func TestNamesThatANodeDroppedAreFound(t *testing.T) {
 				names++
 			}
 			synctest.Wait()
-			pass(100 * time.Millisecond)
+			bubble.Pass(100 * time.Millisecond)
 			known = w.View().NameCount()
 		}
 		if known == names {
@@ -343,17 +344,17 @@ func TestListsAreReadAgainAfterTwoConnectionsOfOneLink(t *testing.T) {
 		})
 		w.Taps.Record()
 		b.Withdraw(x) // another node serves it too, so the lists are read
-		pass(100 * time.Millisecond)
+		bubble.Pass(100 * time.Millisecond)
 		if err := listed(w, b.ID()); err != nil {
 			t.Fatal(err)
 		}
 		a.Announce(y)
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 		for _, command := range w.Taps.Commands(b.ID()) {
 			t.Errorf("sent while there were two connections: %v", command)
 		}
 		w.Taps.Set(nil)
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		if at := arrivals(t, w, b.ID(), y, a.ID()); at != 1 {
 			t.Errorf("%d arrivals after the older connection ended", at)
 		}
@@ -376,7 +377,7 @@ func TestTombstonesAreListedForTheirRetention(t *testing.T) {
 			}
 			return n
 		}
-		pass(55 * time.Second)
+		bubble.Pass(55 * time.Second)
 		if n := count(); n != 1 {
 			t.Errorf("%d tombstones before the retention is over", n)
 		}

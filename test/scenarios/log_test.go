@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -16,7 +17,7 @@ func TestLogTellsTheLifeOfALink(t *testing.T) {
 		source := w.Join("a", "1", world.NoExternal)
 		destination := w.Join("b", "1")
 		w.Converge()
-		pass(time.Second) // the leader logs what it has seen
+		bubble.Pass(time.Second) // the leader logs what it has seen
 		destination.RefuseConnections(true)
 		source.CloseStream()
 		<-time.After(3 * time.Second)
@@ -24,7 +25,7 @@ func TestLogTellsTheLifeOfALink(t *testing.T) {
 		<-time.After(3 * time.Minute) // sweeps say nothing
 		w.SetTopology(world.Segment("default", "x~y"))
 		w.Converge()
-		pass(time.Second) // the leader logs what it has seen
+		bubble.Pass(time.Second) // the leader logs what it has seen
 	})
 	got := regexp.MustCompile(`link (is up|is down|removed):`).FindAllString(log.String(), -1)
 	if want := []string{"link is up:", "link is down:", "link is up:", "link removed:"}; !slices.Equal(got, want) {

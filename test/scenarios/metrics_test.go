@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -43,7 +44,7 @@ func TestReconcilerMetrics(t *testing.T) {
 		}
 		b.Stall(true)
 		a.Announce(world.Name("y"))
-		pass(2 * time.Minute)
+		bubble.Pass(2 * time.Minute)
 		if read()[`slimcp_reconciler_requests_total{result="timeout"}`] == 0 {
 			t.Errorf("no request to a node that does not answer has timed out: %v", read())
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -40,7 +41,7 @@ func (a *movingAgent) moveTo(next *simulator.Node) {
 	a.t.Logf("the agent moves from %s to %s, and runs at both for %v", a.host.ID(), next.ID(), overlap)
 	a.host.Stall(true)
 	next.Announce(a.name)
-	pass(overlap)
+	bubble.Pass(overlap)
 	a.host.Withdraw(a.name)
 	a.host.Stall(false)
 	a.host = next

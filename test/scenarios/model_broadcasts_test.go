@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -123,7 +124,7 @@ func (m *broadcastModel) disturb() {
 	case kind < 5:
 		m.t.Log("a move to the spare and back")
 		m.drainWithin(m.a, time.Minute)
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		m.setDrained(m.a, false)
 		m.Settle()
 	}
@@ -132,7 +133,7 @@ func (m *broadcastModel) disturb() {
 // passUndisturbed fails the round if the busy channel or an application loses a message meanwhile.
 func (m *broadcastModel) passUndisturbed(period time.Duration) {
 	m.t.Helper()
-	for began := time.Now(); time.Since(began) < period; pass(sampleStep) {
+	for began := time.Now(); time.Since(began) < period; bubble.Pass(sampleStep) {
 		m.expectHeard(m.busy, m.busyMembers())
 		if err := m.arrive(m.busyMembers()...); err != nil {
 			m.t.Fatal(err)
@@ -152,7 +153,7 @@ func (m *broadcastModel) expectHeard(channel world.Channel, members []string) {
 
 func (m *broadcastModel) expectEnded(channel world.Channel) {
 	m.t.Helper()
-	pass(10 * time.Second)
+	bubble.Pass(10 * time.Second)
 	m.expectNoTrace(channel, append([]string{"a/n", "b/n", "y/n", "z/n"}, m.pods...)...)
 	if replaced := m.replaced(m.links); replaced > 0 {
 		m.t.Errorf("%d links are replaced", replaced)

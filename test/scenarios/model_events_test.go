@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -322,7 +323,7 @@ func (m *model) outage() bool {
 	m.w.Outage(func() {
 		m.announce()
 		m.withdrawOne()
-		pass(time.Duration(m.random.IntN(60_000)) * time.Millisecond)
+		bubble.Pass(time.Duration(m.random.IntN(60_000)) * time.Millisecond)
 	})
 	m.note("a replica is back")
 	return true
@@ -337,7 +338,7 @@ func (m *model) cutRegistration() bool {
 		member.cut = true
 		m.w.Replica().Stall(true)
 		m.w.CloseStream(member.node)
-		pass(time.Duration(m.random.IntN(2000)) * time.Millisecond)
+		bubble.Pass(time.Duration(m.random.IntN(2000)) * time.Millisecond)
 		m.w.CloseStream(member.node)
 		m.w.Replica().Stall(m.stalled)
 	}

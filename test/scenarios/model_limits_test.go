@@ -11,6 +11,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/findings"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -31,8 +32,8 @@ func (m *model) looksLikeAScaleDown(member *member, node *fsm.Node, status findi
 func TestJudgeExcusesOnlyWhatLooksLikeAScaleDown(t *testing.T) {
 	drain := func(m *model) { m.setDrained(m.members[0], true) }
 	undrain := func(m *model) { m.setDrained(m.members[0], false) }
-	depart := func(m *model) { m.w.Isolate(m.members[0].node, true); pass(time.Minute) }
-	comeBack := func(m *model) { m.w.Isolate(m.members[0].node, false); pass(time.Minute) }
+	depart := func(m *model) { m.w.Isolate(m.members[0].node, true); bubble.Pass(time.Minute) }
+	comeBack := func(m *model) { m.w.Isolate(m.members[0].node, false); bubble.Pass(time.Minute) }
 	for name, c := range map[string]struct {
 		steps                 []func(*model)
 		hidesWarning, excused bool
@@ -70,14 +71,14 @@ func TestJudgeExcusesOnlyANodeThatHungBeforeItRegistered(t *testing.T) {
 	}
 	loseRecord := func(w *world.World, node *simulator.Node) {
 		w.Isolate(node, true)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: node.ID()}}})
 	}
 	kill := func(_ *world.World, node *simulator.Node) { node.Kill() }
 	startUnheard := func(w *world.World, node *simulator.Node) {
 		w.Isolate(node, true)
 		w.Start(node)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 	}
 	type steps = []func(*world.World, *simulator.Node)
 	for name, c := range map[string]struct {
@@ -122,7 +123,7 @@ func TestJudgeWaitsOnlyForAHoldDownThatEndsJustBeforeItsDeadline(t *testing.T) {
 				if lead < 0 {
 					t.Fatalf("the hold-down is %v too short for this test", -lead)
 				}
-				pass(lead)
+				bubble.Pass(lead)
 				f.Replica().Stall(true) // This is the fault: the control plane cannot end the hold-down.
 				began := time.Now()
 				(&model{t: t, w: f.World, members: []*member{{node: f.a, running: true}}}).awaitRepair()
@@ -164,7 +165,7 @@ func (f *hubFleet) unexcusedLoss() error {
 		for i, from := range siteIDs {
 			share := f.Network.Share(from, name)
 			if share == 0 && f.mustDeleteBeforeItSets(siteGroups[i]) {
-				pass(swapGap)
+				bubble.Pass(swapGap)
 				share = f.Network.Share(from, name)
 			}
 			if share < 1 {
@@ -186,7 +187,7 @@ func TestJudgeExcusesOnlyTheGapBetweenADeletionAndItsSet(t *testing.T) {
 			if err := f.unexcusedLoss(); (err == nil) != excused {
 				t.Errorf("of a gap of %v the judge says: %v", gap, err)
 			}
-			pass(2 * swapGap)
+			bubble.Pass(2 * swapGap)
 		}
 		expect(swapGap-time.Microsecond, false) // No route is moving.
 		f.setDrained(f.a, true)                 // The sites move a second after the standby.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -82,7 +83,7 @@ func (m *podModel) loseHub() {
 	}
 	m.t.Logf("%d pods, a pair: %t, late by %+v: event %d, down for %v", len(m.pods), m.isPair, late, kind, down)
 	comeBack := func() {
-		pass(down)
+		bubble.Pass(down)
 		m.Start(m.a)
 	}
 	switch kind {
@@ -119,7 +120,7 @@ func (m *podModel) planned(steps func()) {
 		m.losesNothing(steps)
 	} else {
 		steps()
-		pass(15 * time.Second) // By then a hold of the hub has begun, if it gets one.
+		bubble.Pass(15 * time.Second) // By then a hold of the hub has begun, if it gets one.
 	}
 }
 

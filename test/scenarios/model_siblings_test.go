@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -50,7 +51,7 @@ type siblingWatch struct {
 // while, but it must have been true.
 func (m *model) pass(d time.Duration) {
 	for ; d > 0; d -= watchStep {
-		pass(min(d, watchStep))
+		bubble.Pass(min(d, watchStep))
 		view, watch := m.w.View(), &m.siblings
 		if d < watchStep/2 || view.Index() == watch.index && len(m.story) == watch.steps && !m.stalled {
 			continue

@@ -6,6 +6,7 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -30,7 +31,7 @@ func TestOldRouteStaysWhileItsSuccessorIsRefused(t *testing.T) {
 		})
 		s.SetTopology(world.Segment("all", "a~b", "b~c", "a~c"))
 		for range 3 * time.Second / sampleStep {
-			pass(sampleStep)
+			bubble.Pass(sampleStep)
 			if share := s.Network.Share("a/n", world.Name("c/n")); share < 1 {
 				t.Fatalf("%v of the messages arrive", share)
 			}
@@ -55,7 +56,7 @@ func TestNameThatMovesToASiblingWaitsForItsHopDelay(t *testing.T) {
 		}
 		s.Taps.Record()
 		s.SetTopology(world.Segment("all", append(chain, "a~e")...))
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		setAt := func(id string) time.Time {
 			for _, push := range s.Taps.Pushes(id) {
 				for _, route := range push.Command.GetRoutesToSet() {

@@ -12,6 +12,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -31,7 +32,7 @@ func TestUnknownConnections(t *testing.T) {
 				if answer := w.Push("a/n", dial); answer.Err != nil || !answer.Ack.GetConnectionsStatus()[0].GetSuccess() {
 					t.Fatalf("dial: %+v", answer)
 				}
-				pass(3 * time.Minute)
+				bubble.Pass(3 * time.Minute)
 				kept := false
 				for _, link := range w.Network.Links() {
 					kept = kept || link.ID == foreign.ID
@@ -150,7 +151,7 @@ func TestTheSourceOfALeftoverIsNotListedAgainAndAgain(t *testing.T) {
 			if err != nil || !errors.Is(result.Err, fsm.ErrUnknownLink) {
 				t.Fatal(result.Err, err)
 			}
-			pass(100 * time.Millisecond)
+			bubble.Pass(100 * time.Millisecond)
 		}
 		reads := 0 // Every read asks for the connections.
 		for _, push := range w.Taps.Pushes(a.ID()) {
@@ -176,7 +177,7 @@ func TestALeftoverCostsTheNamesakesOfItsSourceNoRouteList(t *testing.T) {
 		source.LoseClaims(true)
 		w.Taps.Record()
 		dialBehindItsBack(t, w, source.ID(), leftover(w))
-		if pass(3 * time.Second); lists(w, namesake.ID()) > 0 {
+		if bubble.Pass(3 * time.Second); lists(w, namesake.ID()) > 0 {
 			t.Errorf("a node of another group was listed %d times", lists(w, namesake.ID()))
 		}
 		w.Settle()
@@ -195,9 +196,9 @@ func TestTwoLeftoversInASecond(t *testing.T) {
 			source.LoseClaims(true)
 			id := w.Link(group, "b").ID
 			dialBehindItsBack(t, w, source.ID(), id[:len(id)-4]+fmt.Sprintf("000%d", i))
-			pass(300 * time.Millisecond)
+			bubble.Pass(300 * time.Millisecond)
 		}
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		for _, link := range w.Network.Links() {
 			if strings.HasSuffix(link.ID, "0000") || strings.HasSuffix(link.ID, "0001") {
 				t.Errorf("%v stands", link)
@@ -213,11 +214,11 @@ func TestForeignConnectionsMakeNoListsMore(t *testing.T) {
 		a, b := w.Join("a", "n"), w.Join("b", "n")
 		w.Settle()
 		dialBehindItsBack(t, w, "a/n", "5f3c2b1a-8d4e-4f60-9a7b-1c2d3e4f5a6b")
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		w.Resign()
 		w.Taps.Record()
 		w.Lead()
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		if n, m := lists(w, a.ID()), lists(w, b.ID()); n != 1 || m != 1 {
 			t.Errorf("the source was listed %d times, the accepting end %d times", n, m)
 		}

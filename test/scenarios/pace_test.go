@@ -7,6 +7,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -21,16 +22,16 @@ func TestAChangeDuringThePauseOfAHubIsNotLost(t *testing.T) {
 		for i := range tenants {
 			tenant = w.Join(fmt.Sprint("t", i), "n", world.NoExternal)
 		}
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		if links := len(w.Network.Links()); links != tenants {
 			t.Fatalf("the hub has %d links", links)
 		}
 		const names = 4
 		for i := range names {
 			tenant.Announce(world.Name(fmt.Sprint("x", i)))
-			pass(5 * time.Millisecond)
+			bubble.Pass(5 * time.Millisecond)
 		}
-		if pass(300 * time.Millisecond); len(world.Routes(hub)) != names {
+		if bubble.Pass(300 * time.Millisecond); len(world.Routes(hub)) != names {
 			t.Errorf("the hub has the routes %v", world.Routes(hub))
 		}
 	})
@@ -46,7 +47,7 @@ func TestAHubThatComesLastDialsItsTenantsWithoutPauses(t *testing.T) {
 			w.Join(fmt.Sprint("t", i), "n")
 		}
 		w.Join("hub", "n", world.NoExternal)
-		if pass(3500 * time.Millisecond); len(w.Network.Links()) != tenants {
+		if bubble.Pass(3500 * time.Millisecond); len(w.Network.Links()) != tenants {
 			t.Errorf("the hub has %d links", len(w.Network.Links()))
 		}
 	})

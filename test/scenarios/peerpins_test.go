@@ -18,6 +18,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -51,7 +52,7 @@ func (f *hubFleet) closeRoom(members ...string) {
 	f.t.Helper()
 	before := f.Network.Links()
 	f.each(room.Leave, members...)
-	pass(15 * time.Second)
+	bubble.Pass(15 * time.Second)
 	f.expectNoTrace(room, "x/n", "x/second", "y/n", "a/n", "b/n")
 	if replaced := f.replaced(before); replaced > 0 {
 		f.t.Errorf("%d links are replaced", replaced)
@@ -63,7 +64,7 @@ func (f *hubFleet) redial() {
 	f.t.Helper()
 	f.Taps.Record()
 	f.Network.Break(f.Link("x", "b").ID)
-	pass(time.Second)
+	bubble.Pass(time.Second)
 	if f.Settle(); f.fullStates(f.Link("x", "b").SourceNode) == 0 {
 		f.t.Fatal("the dial was no full state")
 	}
@@ -73,7 +74,7 @@ func (f *hubFleet) redial() {
 func (f *hubFleet) withoutRecalls() {
 	f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 		call.Recall = nil
-		return func(*southbound.Answer) { pass(roundTrip) }
+		return func(*southbound.Answer) { bubble.Pass(roundTrip) }
 	})
 }
 
@@ -98,7 +99,7 @@ func refusePins(w *world.World) {
 // were lost at a stretch.
 func (s *sites) longestGaps(period time.Duration, from, to string, names ...*dataplanepb.Name) []time.Duration {
 	longest, present := make([]time.Duration, len(names)), make([]time.Duration, len(names))
-	for began := time.Now(); time.Since(began) < period; pass(time.Millisecond) {
+	for began := time.Now(); time.Since(began) < period; bubble.Pass(time.Millisecond) {
 		synctest.Wait()
 		for i, name := range names {
 			if present[i] += time.Millisecond; arrivals(s.t, s.World, from, name, to) > 0 {
@@ -137,15 +138,15 @@ func TestChannelLeavesNoRouteAtPods(t *testing.T) {
 			f.Settle()
 			f.each(room.Join, "y/n", "x/second")
 			f.PowerOff(third)
-			pass(30 * time.Second)
+			bubble.Pass(30 * time.Second)
 			f.each(room.Join, "x/n")
-			pass(15 * time.Second)
+			bubble.Pass(15 * time.Second)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
 				open(f)
-				if pass(3 * time.Second); arrivals(t, f.World, "x/second", room[0], "y/n") != 1 {
+				if bubble.Pass(3 * time.Second); arrivals(t, f.World, "x/second", room[0], "y/n") != 1 {
 					t.Error("the member in y does not hear the one at the second pod")
 				}
 				f.closeRoom("x/n", "x/second", "y/n")
@@ -182,7 +183,7 @@ func TestNewRouteAtPodsIsPinnedAtOnce(t *testing.T) {
 			})
 			f.Taps.Record()
 			f.each(room.Join, "x/n", "y/n")
-			pass(10 * time.Second)
+			bubble.Pass(10 * time.Second)
 			for _, command := range f.Taps.Commands("x/n") {
 				if len(withoutSpares(command.GetRoutesToDelete())) > 0 {
 					t.Errorf("answer lost: %t; the gateway is told %v", isAnswerLost, command)
@@ -214,7 +215,7 @@ func TestDialOfANewLeaderRemovesNoPinAtPods(t *testing.T) {
 	addPod := func(f *hubFleet) { f.addPod("second") }
 	join := func(f *hubFleet) { f.each(room.Join, "x/n") }
 	leave := func(f *hubFleet) { f.each(room.Leave, "x/n") }
-	losePod := func(f *hubFleet) { f.PowerOff(f.Network.Node("x/second")); pass(time.Minute) }
+	losePod := func(f *hubFleet) { f.PowerOff(f.Network.Node("x/second")); bubble.Pass(time.Minute) }
 	for name, steps := range map[string][]func(*hubFleet){
 		"the member stays":        {addPod, join},
 		"the member has left":     {addPod, join, leave},
@@ -226,7 +227,7 @@ func TestDialOfANewLeaderRemovesNoPinAtPods(t *testing.T) {
 				f.each(room.Join, "y/n", "z/n")
 				for _, step := range steps {
 					step(f)
-					pass(3 * time.Second)
+					bubble.Pass(3 * time.Second)
 				}
 				f.withoutRecalls()
 				f.elect()
@@ -250,7 +251,7 @@ func TestFullSyncOfANewLeaderPinsTheMovedRoutes(t *testing.T) {
 		f.elect()
 		f.Taps.Record()
 		f.drainWithin(f.a, time.Minute)
-		if pass(3 * time.Second); f.fullStates("x/n") == 0 {
+		if bubble.Pass(3 * time.Second); f.fullStates("x/n") == 0 {
 			t.Fatal("the routes have moved without a full state")
 		}
 		f.closeRoom("x/n", "x/second", "y/n")
@@ -268,7 +269,7 @@ func TestManyChannelsArePinnedAtPods(t *testing.T) {
 				for _, channel := range channels {
 					do(channel, node)
 				}
-				pass(2 * time.Second)
+				bubble.Pass(2 * time.Second)
 			}
 		}
 		f.each(inAll(world.Channel.Join), "y/n", "x/n")
@@ -308,10 +309,10 @@ func TestMemberWhoseLeavingIsNotInTheLogYetIsNoFaultOfTheNode(t *testing.T) {
 		})
 		f.each(other.Leave, "x/n")
 		f.each(other.Join, "y/n") // The gateway gets a pinned route, and lists the name by that text.
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		f.Replica().Refuse(nil)
 		f.each(other.Leave, "y/n")
-		pass(15 * time.Second)
+		bubble.Pass(15 * time.Second)
 		f.expectNoTrace(other, "x/n")
 
 		f.each(room.Join, "y/n", "x/second", "x/n") // The node goes on getting pins.
@@ -332,7 +333,7 @@ func TestPinBesideADepartedPodIsThatOfANodeWithPeers(t *testing.T) {
 		})
 		f.Taps.Record()
 		f.each(room.Join, "x/n")
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		for _, command := range f.Taps.Commands("x/n") {
 			if len(command.GetRoutesToSet()) > 0 && len(command.GetRoutesToDelete()) > 0 {
 				t.Errorf("the gateway sets a route before it deletes one: %v", command)
@@ -351,15 +352,15 @@ func TestRouteThatComesWithThePinOfAnotherAtPodsIsPinnedToo(t *testing.T) {
 		s.each(room.Join, "a/n")
 		before := s.Network.Links()
 		s.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
-			return func(*southbound.Answer) { pass(2 * time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(2 * time.Second) }
 		})
 		s.Network.Node("a/n").Announce(world.Name("keeps the gateway busy"))
-		pass(100 * time.Millisecond)
+		bubble.Pass(100 * time.Millisecond)
 		s.each(room.Join, "b/n", "c/n") // The gateway's next step has both changes.
 		s.Taps.Set(nil)
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		s.each(room.Leave, "b/n", "c/n", "a/n")
-		pass(15 * time.Second)
+		bubble.Pass(15 * time.Second)
 		s.expectNoTrace(room, "b/n", "b/sibling")
 		if replaced := s.replaced(before); replaced > 0 {
 			s.t.Errorf("%d links are replaced", replaced)
@@ -401,7 +402,7 @@ func TestFullStateOfAStepKeepsTheFoundPinsOfOtherNames(t *testing.T) {
 		f.Settle()
 		f.Taps.Record()
 		f.PowerOff(third) // Beside a dead peer, a step is a full state.
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		f.announceMany("y/n", 5)
 		if _, repeated := f.pinsSent("x/n"); repeated < len(room) {
 			t.Errorf("%d full states have repeated %d pins", f.fullStates("x/n"), repeated)
@@ -416,7 +417,7 @@ func TestNewLeaderInterruptsNoPinnedRouteAtANodeThatHasGotAPeer(t *testing.T) {
 		"a dial": (*hubFleet).redial,
 		"a step beside a dead peer": func(f *hubFleet) {
 			f.PowerOff(f.Network.Node("x/second"))
-			pass(30 * time.Second)
+			bubble.Pass(30 * time.Second)
 			f.announceMany("y/n", 5)
 		},
 	} {
@@ -435,7 +436,7 @@ func TestNewLeaderInterruptsNoPinnedRouteAtANodeThatHasGotAPeer(t *testing.T) {
 						t.Errorf("%d full states have repeated %d pins", f.fullStates("x/n"), repeated)
 					}
 					f.each(room.Leave, "y/n", "z/n")
-					pass(30 * time.Second)
+					bubble.Pass(30 * time.Second)
 					f.expectNoTrace(room, "x/n")
 				})
 			})
@@ -450,10 +451,10 @@ func TestPinnedRouteReturnsBesideADeadPeerAfterItsLinkHasEnded(t *testing.T) {
 		f.each(room.Join, "y/n", "x/n")
 		f.Settle()
 		f.PowerOff(f.Network.Node("x/second"))
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		f.Taps.Record()
 		f.Network.Break(f.Link("x", "a").ID)
-		pass(2 * time.Minute)
+		bubble.Pass(2 * time.Minute)
 		if arrivals(t, f.World, "x/n", room[0], "y/n") != 1 {
 			t.Errorf("the gateway lacks the channel's route after %d full states", f.fullStates("x/n"))
 		}

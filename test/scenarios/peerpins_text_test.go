@@ -15,6 +15,7 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -78,9 +79,9 @@ func (f *hubFleet) expectPlainTexts(ids ...string) {
 func (f *hubFleet) restartSecondPod() {
 	second := f.Network.Node("x/second")
 	f.EndPod(second)
-	pass(time.Second)
+	bubble.Pass(time.Second)
 	f.Start(second)
-	pass(30 * time.Second)
+	bubble.Pass(30 * time.Second)
 }
 
 func TestPinIsNeverTheFirstTextAtANodeWithPeers(t *testing.T) {
@@ -120,14 +121,14 @@ func TestPinIsNeverTheFirstTextAtANodeWithPeers(t *testing.T) {
 			announceAt(f, "x/n")
 			f.Settle()
 			f.PowerOff(third)
-			pass(30 * time.Second)
+			bubble.Pass(30 * time.Second)
 			f.Taps.Record()
 			f.leaveAtNextPin(agent)
 			f.Resign()
 			announceAt(f, "y/n")
 			f.Network.Node("y/n").Announce(world.Name("comes with it"))
 			f.Lead()
-			if pass(time.Minute); f.fullStates("x/n") == 0 {
+			if bubble.Pass(time.Minute); f.fullStates("x/n") == 0 {
 				f.t.Fatal("the routes were set without a full state")
 			}
 		},
@@ -135,7 +136,7 @@ func TestPinIsNeverTheFirstTextAtANodeWithPeers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
 				race(f)
-				pass(30 * time.Second)
+				bubble.Pass(30 * time.Second)
 				f.expectPlainTexts("x/n", "x/second")
 				if f.restartSecondPod(); arrivals(t, f.World, "x/second", agent, "y/n") != 1 {
 					t.Error("the restarted pod does not reach the agent")
@@ -153,7 +154,7 @@ func TestInstalledRoutesOfAChannelNeedNoSpareRoute(t *testing.T) {
 		f.Taps.Record()
 		f.leaveDuringNextCommand(channel[:]...)
 		f.each(channel.Join, "x/n")
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		f.expectPlainTexts("x/n", "x/second")
 		for _, command := range f.Taps.Commands("x/n") {
 			if slices.ContainsFunc(command.GetRoutesToSet(), isSpare) {
@@ -166,7 +167,7 @@ func TestInstalledRoutesOfAChannelNeedNoSpareRoute(t *testing.T) {
 func TestSpareRouteThatStaysIsFoundAndDeleted(t *testing.T) {
 	withAgentAtPods(t, func(_ *testing.T, f *hubFleet) {
 		f.each(room.Join, "x/n", "y/n") // The session's first pin is checked by a list anyway.
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		var once sync.Once
 		f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 			if deletes := call.Command.GetRoutesToDelete(); len(deletes) == 1 && isSpare(deletes[0]) {
@@ -175,7 +176,7 @@ func TestSpareRouteThatStaysIsFoundAndDeleted(t *testing.T) {
 			return nil
 		})
 		f.each(world.NewChannel("other", "host").Join, "x/n", "y/n")
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		f.expectPlainTexts("x/n", "x/second")
 	})
 }
@@ -194,7 +195,7 @@ func TestNodeThatListsAPinnedTextGetsAFindingUntilItRestarts(t *testing.T) {
 		f.setPinnedFirst(agent)
 		f.Network.Node("y/n").Announce(agent)
 		f.Lead()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		expect := func(when string, want bool) {
 			t.Helper()
 			if got := f.Record("x/n").ListsPinnedText(); got != want || f.Record("x/second").SiblingFaults != nil {
@@ -204,13 +205,13 @@ func TestNodeThatListsAPinnedTextGetsAFindingUntilItRestarts(t *testing.T) {
 		expect("at first", true)
 		f.restartSecondPod()
 		f.elect()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		expect("after a restart of the sibling and an election", true)
 
 		gateway := f.Network.Node("x/n")
 		f.EndPod(gateway)
 		f.Start(gateway)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		expect("after its own restart", false)
 		if arrivals(t, f.World, "x/second", agent, "y/n") != 1 {
 			t.Error("the sibling does not reach the agent")
@@ -230,7 +231,7 @@ func TestSiblingThatConnectedLaterKeepsAChannelWhoseMemberLeavesTheGateway(t *te
 					for _, channel := range channels {
 						f.each(func(node *simulator.Node) { do(channel, node) }, ids...)
 					}
-					pass(3 * time.Second)
+					bubble.Pass(3 * time.Second)
 				}
 				inAll(world.Channel.Join, "y/n", "x/n")
 				f.Network.PreferApplicationIDs()
@@ -244,7 +245,7 @@ func TestSiblingThatConnectedLaterKeepsAChannelWhoseMemberLeavesTheGateway(t *te
 					}
 				}
 				inAll(world.Channel.Leave, "x/second", "y/n")
-				pass(15 * time.Second)
+				bubble.Pass(15 * time.Second)
 				for _, channel := range channels {
 					f.expectNoTrace(channel, "x/n", "x/second")
 				}
@@ -256,10 +257,10 @@ func TestSiblingThatConnectedLaterKeepsAChannelWhoseMemberLeavesTheGateway(t *te
 func TestMemberThatLeavesTheGatewayInterruptsNobodyIfTheSiblingsWereThereFirst(t *testing.T) {
 	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
 		f.each(room.Join, "y/n", "x/second", "x/n")
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		f.Taps.Record()
 		f.each(room.Leave, "x/n")
-		if pass(5 * time.Second); len(f.Taps.Commands("x/n")) > 0 {
+		if bubble.Pass(5 * time.Second); len(f.Taps.Commands("x/n")) > 0 {
 			t.Errorf("the gateway is told %v", f.Taps.Commands("x/n"))
 		}
 	})
@@ -274,7 +275,7 @@ func TestSiblingThatConnectedLaterKeepsAChannelWhoseOlderMembersHaveAllLeft(t *t
 		f.restartSecondPod()
 		f.each(channel.Join, "x/second", "a/n")
 		f.each(channel.Leave, "y/n", "x/n")
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		if arrivals(t, f.World, "x/second", channel[0], "a/n") != 1 {
 			t.Error("the member at the second pod is cut off")
 		}
@@ -283,11 +284,11 @@ func TestSiblingThatConnectedLaterKeepsAChannelWhoseOlderMembersHaveAllLeft(t *t
 
 func TestPostponedPinsAreMadeUpFor(t *testing.T) {
 	for name, end := range map[string]func(*hubFleet){
-		"the peer returns": func(f *hubFleet) { f.Start(f.Network.Node("x/second")); pass(time.Minute) },
+		"the peer returns": func(f *hubFleet) { f.Start(f.Network.Node("x/second")); bubble.Pass(time.Minute) },
 		"the peer stays away": func(f *hubFleet) {
-			pass(15 * time.Minute)
+			bubble.Pass(15 * time.Minute)
 			f.Network.Node("a/n").Announce(world.Name("advances the clock of the state"))
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -295,13 +296,13 @@ func TestPostponedPinsAreMadeUpFor(t *testing.T) {
 				channel := world.NewChannel("other", "host")
 				f.each(channel.Join, "y/n", "x/n")
 				f.PowerOff(f.Network.Node("x/second"))
-				pass(30 * time.Second)
+				bubble.Pass(30 * time.Second)
 				f.Network.Break(f.Link("x", "a").ID)
-				pass(2 * time.Minute)
+				bubble.Pass(2 * time.Minute)
 				end(f)
 				before := f.Network.Links()
 				f.each(channel.Leave, "x/n", "y/n")
-				pass(15 * time.Second)
+				bubble.Pass(15 * time.Second)
 				f.expectNoTrace(channel, "x/n")
 				if replaced := f.replaced(before); replaced > 0 {
 					t.Errorf("%d links are replaced", replaced)
@@ -318,7 +319,7 @@ func TestRestartOfASiblingInterruptsNoChannelWhoseMemberStaysAtTheGateway(t *tes
 		f.restartSecondPod()
 		f.Taps.Record()
 		f.each(channel.Join, "x/second")
-		if pass(5 * time.Second); len(f.Taps.Commands("x/n")) > 0 {
+		if bubble.Pass(5 * time.Second); len(f.Taps.Commands("x/n")) > 0 {
 			t.Errorf("the gateway gets %d commands", len(f.Taps.Commands("x/n")))
 		}
 	})
@@ -331,12 +332,12 @@ func TestChannelThatOneFullStatePinsGetsASpareRoute(t *testing.T) {
 		f.each(channel.Join, "y/n")
 		f.Settle()
 		f.PowerOff(third)
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		f.Taps.Record()
 		f.Resign()
 		f.each(channel.Join, "x/n")
 		f.Lead()
-		if pass(time.Minute); f.fullStates("x/n") == 0 {
+		if bubble.Pass(time.Minute); f.fullStates("x/n") == 0 {
 			t.Fatal("the routes were pinned without a full state")
 		}
 		setsSpare := func(c *controllerpb.ConfigurationCommand) bool {
@@ -356,9 +357,9 @@ func TestRouteOfAnAgentThatHasLeftTheGatewayBecomesPlain(t *testing.T) {
 		agent := world.Name("moves")
 		move := func(from, to string) {
 			f.Network.Node(to).Announce(agent)
-			pass(3 * time.Second)
+			bubble.Pass(3 * time.Second)
 			f.Network.Node(from).Withdraw(agent)
-			pass(3 * time.Second)
+			bubble.Pass(3 * time.Second)
 		}
 		f.Network.Node("x/n").Announce(agent)
 		move("x/n", "y/n")
@@ -384,9 +385,9 @@ func TestStaleRouteOfAnAgentThatDidNotUnsubscribeIsExplained(t *testing.T) {
 		f.Network.Node("x/n").Announce(agent)
 		f.Settle()
 		f.Network.Node("x/n").Abandon(agent)
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		f.Network.Node("x/second").Announce(agent)
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		status := strings.Join(diagnose.Faults(diagnose.Input{View: f.View(), Now: time.Now()}).Summary().Texts(), "\n")
 		if !strings.Contains(status, "x/second") || !strings.Contains(status, "moved with its id") {
 			t.Errorf("status says %q", status)

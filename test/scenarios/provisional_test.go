@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -35,7 +36,7 @@ func TestProvisionalNodeIsDrivenUnderItsNextSession(t *testing.T) {
 					return cluster.ErrNoLeader
 				})
 				b := w.Join("b", "n")
-				pass(6 * time.Second)
+				bubble.Pass(6 * time.Second)
 				if lost {
 					w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{
 						Session: w.Record(b.ID()).Sessions[0].Name.Proto(), Reason: slimcppb.LossReason_LOSS_REASON_UNREACHABLE,
@@ -49,7 +50,7 @@ func TestProvisionalNodeIsDrivenUnderItsNextSession(t *testing.T) {
 					}
 					return nil
 				})
-				pass(time.Second)
+				bubble.Pass(time.Second)
 				if lost && len(w.Taps.Pushes(b.ID())) == 0 {
 					t.Error("nothing was sent to the node within a second")
 				}

@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -34,7 +35,7 @@ func TestCleanRebootOfAHubLeavesNoServiceWithoutAPath(t *testing.T) {
 					for i, group := range hosts {
 						f.Network.Node(string(group) + "/n").Announce(simulator.NewName("org", "ns", "service", 0, uint64(i+1)))
 					}
-					pass(15 * time.Second)
+					bubble.Pass(15 * time.Second)
 					for _, down := range []time.Duration{4 * time.Second, 15 * time.Second} {
 						for _, hub := range []*simulator.Node{f.b, f.a} {
 							f.ShutDown(hub)
@@ -51,7 +52,7 @@ func TestCleanRebootOfAHubLeavesNoServiceWithoutAPath(t *testing.T) {
 
 func (f *hubFleet) expectNever(reason slimcppb.Reason, period time.Duration) {
 	f.t.Helper()
-	for began := time.Now(); time.Since(began) < period; pass(100 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < period; bubble.Pass(100 * time.Millisecond) {
 		all := diagnose.Faults(diagnose.Input{View: f.View(), Now: time.Now()}).Findings
 		if found := all.Where(func(f *diagnose.Finding) bool { return f.Reason == reason }); len(found) > 0 {
 			f.t.Fatalf("after %v: %q", time.Since(began), found.Texts())
@@ -70,10 +71,10 @@ func TestElectionLogsNoLineForEachLeftoverRoute(t *testing.T) {
 			s.each(channel.Join, "a/n", "b/n")
 			s.each(channel.Leave, "a/n", "b/n")
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		s.Resign()
 		s.Lead()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 	})
 	if !log.has("node cannot delete a route") {
 		t.Fatal("the channels have left no route behind")

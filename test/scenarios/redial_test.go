@@ -7,7 +7,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/simulator"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -21,7 +22,7 @@ func withTLS12(options *simulator.NodeOptions) { options.TLSRequired, options.TL
 // neverSilent lets time pass, and fails the test if one of the nodes is taken for silent meanwhile.
 func (s *sites) neverSilent(period time.Duration, ids ...string) {
 	s.t.Helper()
-	for began := time.Now(); time.Since(began) < period; pass(100 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < period; bubble.Pass(100 * time.Millisecond) {
 		for _, id := range ids {
 			if s.Record(id).Silent {
 				s.t.Fatalf("node %s is taken for silent after %v", id, time.Since(began))
@@ -34,7 +35,7 @@ func (s *sites) neverSilent(period time.Duration, ids ...string) {
 func TestSlowLookupDelaysALinkButDoesNotPreventIt(t *testing.T) {
 	onBothKinds(t, []string{"a~b", "a~c", "b~c"}, func(t *testing.T, s *sites) {
 		s.addGroups("b", "c")
-		pass(30 * time.Second) // a new leader takes nobody for silent
+		bubble.Pass(30 * time.Second) // a new leader takes nobody for silent
 		s.add("a", "n", lookupsTake(5*time.Second), world.NoExternal)
 		s.neverSilent(40*time.Second, "a/n")
 		for _, peer := range []string{"b", "c"} {
@@ -52,7 +53,7 @@ func withBoundedDials(options *simulator.NodeOptions) { options.BoundedDials = t
 func TestRealDialGetsTheTimeThatItsTestNeeded(t *testing.T) {
 	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 		s.add("b", "n", withTLS)
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		s.add("a", "n", lookupsTake(5*time.Second), withBoundedDials, world.NoExternal)
 		s.neverSilent(16*time.Second, "a/n")
 		s.expectGap(0, "a/n", "b/n")
@@ -63,7 +64,7 @@ func TestRealDialGetsTheTimeThatItsTestNeeded(t *testing.T) {
 func TestSlowLookupsAndAWrongCertificateSilenceNobody(t *testing.T) {
 	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 		s.add("b", "n", withTLS).SpoilCertificate(true)
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		s.add("a", "n", lookupsTake(7*time.Second), withBoundedDials, world.NoExternal)
 		s.neverSilent(time.Minute, "a/n")
 	})
@@ -77,7 +78,7 @@ func TestSiteWithoutAWorkingLinkTriesAgainWithinFiveSeconds(t *testing.T) {
 			second := s.add("h2", "n")
 			second.RefuseConnections(true)
 			s.add("a", "n", world.NoExternal)
-			pass(closed)
+			bubble.Pass(closed)
 			second.RefuseConnections(false)
 			s.expectGap(4*time.Second, "a/n", "h2/n")
 		})
@@ -94,7 +95,7 @@ func TestRedialsOfAnIsolatedSiteAlternate(t *testing.T) {
 				s.Network.Block("a", hub, true)
 			}
 			s.add("a", "n", withBoundedDials, world.NoExternal)
-			pass(5 * time.Minute)
+			bubble.Pass(5 * time.Minute)
 			s.Network.Block("a", cured, false)
 			s.expectGap(25*time.Second, "a/n", cured+"/n")
 		})
@@ -107,7 +108,7 @@ func TestBackOffEndsWithTheLastWorkingLink(t *testing.T) {
 		first, second := s.add("h1", "n"), s.add("h2", "n")
 		second.RefuseConnections(true)
 		s.add("a", "n", world.NoExternal)
-		pass(80 * time.Second)
+		bubble.Pass(80 * time.Second)
 		if link := s.Link("a", "h2"); link.Failures > 10 {
 			t.Errorf("the link is %+v", link)
 		}
@@ -123,7 +124,7 @@ func TestSlowerLookupNeedsTheTimeout(t *testing.T) {
 	onBothKinds(t, []string{"a~b"}, func(t *testing.T, s *sites) {
 		s.Enforce(&slimcppb.EnforcedConnection{TimeoutMs: new(uint32(20_000))})
 		s.addGroups("b")
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		s.add("a", "n1", lookupsTake(15*time.Second), world.NoExternal)
 		s.add("a", "n2", lookupsTake(15*time.Second), world.NoExternal)
 		s.neverSilent(35*time.Second, "a/n1", "a/n2")
@@ -136,7 +137,7 @@ func TestLinkOfTLS12IsMadeThroughElections(t *testing.T) {
 		s.add("b", "n", withTLS12)
 		s.add("a", "n", withTLS12, world.NoExternal)
 		for range 3 { // no leader sees two tests
-			pass(2500 * time.Millisecond)
+			bubble.Pass(2500 * time.Millisecond)
 			s.Resign()
 			s.Lead()
 		}
@@ -154,7 +155,7 @@ func TestDeadEndpointsDelayNoDetourAndSilenceNobody(t *testing.T) {
 	onBothKinds(t, links, func(t *testing.T, s *sites) {
 		s.add("a", "n", world.NoExternal)
 		s.addGroups("b", "x0", "x1", "x2", "x3")
-		pass(30 * time.Second)
+		bubble.Pass(30 * time.Second)
 		cut := func(group string) {
 			s.Network.Break(s.Link("a", group).ID)
 			s.Network.Block("a", group, true)
@@ -181,7 +182,7 @@ func TestDifferentVersionsOfTLSHangADiallerWithoutABound(t *testing.T) {
 	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 		s.add("b", "n", withTLS12)
 		s.add("a", "n", world.NoExternal)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if link := s.Link("a", "b"); link.HungAt == 0 {
 			t.Errorf("the state does not know of the hung dial: %+v", link)
 		}
@@ -208,7 +209,7 @@ func TestFirstRedialAfterAnOutageMakesATLSLink(t *testing.T) {
 					s.Settle()
 					b.RefuseConnections(true)
 					s.Network.Break(s.Link("a", "b").ID)
-					for end := time.Now().Add(time.Minute); s.arrive("a/n", "b/n") != nil; pass(sampleStep) {
+					for end := time.Now().Add(time.Minute); s.arrive("a/n", "b/n") != nil; bubble.Pass(sampleStep) {
 						link := s.Link("a", "b")
 						if link.Failures > failures || time.Now().After(end) {
 							t.Fatalf("the link is %+v", link)
@@ -237,7 +238,7 @@ func TestRedialWaitsForASignOfLifeOnlyForAWhile(t *testing.T) {
 			return nil
 		})
 		b.RefuseConnections(false)
-		pass(18 * time.Second)
+		bubble.Pass(18 * time.Second)
 		if link := s.Link("a", "b"); link.Status == fsm.LinkFailed {
 			t.Errorf("the link is %+v", link)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -28,13 +29,13 @@ func TestSecondUndeletableRouteOfALinkIsWaitedFor(t *testing.T) {
 		s.drain("a/n3")
 		for _, name := range []string{"x", "y"} {
 			first.CloseStream()
-			pass(10 * time.Second)
+			bubble.Pass(10 * time.Second)
 			source.Withdraw(world.Name(name))
-			pass(30 * time.Second)
+			bubble.Pass(30 * time.Second)
 		}
 		source.Stall(true) // So the old connection stays.
 		s.SetTopology(world.Segment("all", append(links, "a~c")...))
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		if wait := s.Record(first.ID()).Wait; wait.Reason != slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION {
 			t.Errorf("a node with siblings gets a name over a second link; it waits for %+v", wait)
 		}
@@ -53,12 +54,12 @@ func TestUndeletableRouteOfANameThatReturnsElsewhereIsWaitedFor(t *testing.T) {
 		s.add("a", "n3")
 		s.Settle()
 		first.CloseStream()
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		source.Withdraw(world.Name("x"))
-		pass(time.Hour)
+		bubble.Pass(time.Hour)
 		source.Stall(true) // So the old connection stays.
 		other.Announce(world.Name("x"))
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		if wait := s.Record(first.ID()).Wait; wait.Reason != slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION {
 			t.Errorf("a node with siblings gets a name over a second link; it waits for %+v", wait)
 		}
@@ -79,20 +80,20 @@ func TestSecondReleaseOfALinkIsWaitedFor(t *testing.T) {
 		before := s.Link("b", "g").ID
 		s.Network.Silence(before)
 		s.Network.Block("b", "g", true)
-		pass(7 * time.Second)
+		bubble.Pass(7 * time.Second)
 		gateway.Stall(true) // The connection ends before the node deletes its routes.
-		pass(9 * time.Second)
+		bubble.Pass(9 * time.Second)
 		gateway.Stall(false)
 		s.Network.Block("b", "g", false)
-		if pass(time.Hour); s.Link("b", "g").ID != before {
+		if bubble.Pass(time.Hour); s.Link("b", "g").ID != before {
 			t.Fatal("the link was replaced")
 		}
 		s.SetTopology(world.Segment("all", "b~g"))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		gateway.Stall(true)
 		s.Network.Silence(before)
 		s.drain(gateway.ID())
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		gateway.Stall(false)
 		s.expectHealed(others...)
 	})
@@ -109,18 +110,18 @@ func TestSlowSiblingHasTimeBetweenItsLists(t *testing.T) {
 		old.Stall(true)
 		s.Network.Silence(s.Link("hub", "a").ID)
 		s.drain(old.ID())
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		var lists atomic.Int32
 		s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 			if call.NodeID != witness.ID() || !call.ListRoutes || call.Brief {
 				return nil
 			}
 			lists.Add(1)
-			return func(*southbound.Answer) { pass(500 * time.Millisecond) }
+			return func(*southbound.Answer) { bubble.Pass(500 * time.Millisecond) }
 		})
 		s.Resign()
 		s.Lead()
-		if pass(10 * time.Second); lists.Load() < 2 || lists.Load() > 10 {
+		if bubble.Pass(10 * time.Second); lists.Load() < 2 || lists.Load() > 10 {
 			t.Errorf("%d lists of half a second each in 10 s", lists.Load())
 		}
 		old.Stall(false)

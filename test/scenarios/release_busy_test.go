@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -21,7 +22,7 @@ func busyGateway(s *sites, count int) (old *simulator.Node, names []string) {
 	s.add("hub", "n2")
 	s.add("hub", "n3", world.NoExternal)
 	s.Settle()
-	pass(time.Minute)
+	bubble.Pass(time.Minute)
 	s.Network.MissAcks(old.ID(), count)
 	return old, names
 }
@@ -42,13 +43,13 @@ func TestNamesMoveAsABusyGatewayWithdrawsThem(t *testing.T) {
 		"it loses its stream": (*sites).cutOff,
 		"the leader changes": func(s *sites, old *simulator.Node) {
 			s.drain(old.ID())
-			pass(3 * time.Second)
+			bubble.Pass(3 * time.Second)
 			s.Resign()
 			s.Lead()
 		},
 		"it reconnects": func(s *sites, old *simulator.Node) {
 			s.drain(old.ID())
-			pass(3 * time.Second)
+			bubble.Pass(3 * time.Second)
 			old.CloseStream()
 		},
 	} {
@@ -58,11 +59,11 @@ func TestNamesMoveAsABusyGatewayWithdrawsThem(t *testing.T) {
 				old.RefuseConnections(true)
 				s.Network.Break(s.Link("hub", "a").ID)
 				fault(s, old)
-				pass(30 * time.Second)
+				bubble.Pass(30 * time.Second)
 				if got := s.reachable("hub/n3", names); got < 4 {
 					s.t.Errorf("halfway, only %d names are reachable", got)
 				}
-				pass(30 * time.Second)
+				bubble.Pass(30 * time.Second)
 				s.wantShare(1, "hub/n3", names)
 			})
 		})
@@ -75,7 +76,7 @@ func TestWaitForABusyGatewayIsBounded(t *testing.T) {
 		old, names := busyGateway(s, 100)
 		s.Network.Break(s.Link("hub", "a").ID)
 		s.drain(old.ID())
-		pass(160 * time.Second)
+		bubble.Pass(160 * time.Second)
 		s.wantShare(1, "hub/n2", names)
 	})
 }

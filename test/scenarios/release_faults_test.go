@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -12,7 +13,7 @@ import (
 // expectHealed fails if messages are still lost long after every connection and timer has ended.
 func (s *sites) expectHealed(ids ...string) {
 	s.t.Helper()
-	pass(time.Hour)
+	bubble.Pass(time.Hour)
 	if err := s.arrive(ids...); err != nil {
 		s.t.Errorf("after an hour: %v", err)
 	}
@@ -35,7 +36,7 @@ func slowNode(id string, delay time.Duration) world.Tap {
 		if call.NodeID == id {
 			wait = delay
 		}
-		return func(*southbound.Answer) { pass(wait) }
+		return func(*southbound.Answer) { bubble.Pass(wait) }
 	}
 }
 
@@ -49,7 +50,7 @@ func TestReconnectDuringARelease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withSweeps(t, []string{"hub~a"}, func(s *sites) {
 				ids := strandedGateway(s)
-				pass(40 * time.Second)
+				bubble.Pass(40 * time.Second)
 				if s.gateway("hub", "a").ID() == "hub/old" {
 					s.t.Fatal("the link has not moved")
 				}
@@ -72,14 +73,14 @@ func TestElectionDuringARelease(t *testing.T) {
 				old.Stall(true)
 				s.Network.Silence(s.Link("hub", "a").ID)
 				s.drain(old.ID())
-				if pass(20 * time.Second); s.Record(old.ID()).Releasing == 0 {
+				if bubble.Pass(20 * time.Second); s.Record(old.ID()).Releasing == 0 {
 					s.t.Fatal("the old gateway is not releasing")
 				}
 				if elect {
 					s.Resign()
 					s.Lead()
 				}
-				pass(time.Minute)
+				bubble.Pass(time.Minute)
 				old.Stall(false)
 				s.expectHealed(ids...)
 			})
@@ -111,11 +112,11 @@ func TestTwoReleasesOfOneName(t *testing.T) {
 				if both {
 					s.Network.Silence(s.Link("hub", "b").ID)
 				}
-				pass(50 * time.Second)
+				bubble.Pass(50 * time.Second)
 				s.Taps.Set(slowNode(old1.ID(), time.Second))
 				s.Resign()
 				s.Lead()
-				pass(5 * time.Second)
+				bubble.Pass(5 * time.Second)
 				s.Taps.Set(slowNode("", 0))
 				s.expectHealed("a/n", "hub/n1", "hub/n2", old1.ID(), old2.ID())
 			})
@@ -133,7 +134,7 @@ func TestChannelSurvivesAChangeOfGateway(t *testing.T) {
 		"control slow source": func(s *sites, old string) { // the accepting end deletes its route first
 			s.Network.Node("a/n").Stall(true)
 			s.drain(old)
-			pass(500 * time.Millisecond)
+			bubble.Pass(500 * time.Millisecond)
 			s.Network.Node("a/n").Stall(false)
 		},
 	} {
@@ -147,9 +148,9 @@ func TestChannelSurvivesAChangeOfGateway(t *testing.T) {
 				member.Announce(channel)
 				s.Settle()
 				move(s, old.ID())
-				pass(time.Minute)
+				bubble.Pass(time.Minute)
 				member.Withdraw(channel)
-				pass(time.Hour)
+				bubble.Pass(time.Hour)
 				for _, id := range []string{"hub/old", "hub/new", "hub/member"} {
 					if share := s.Network.Share(id, channel); share < 1 {
 						s.t.Errorf("after an hour %.0f %% of the messages from %s arrive", 100*share, id)

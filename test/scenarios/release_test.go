@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -32,7 +33,7 @@ func strandedGateway(s *sites) []string {
 func TestReleaseOutlivesTheLeader(t *testing.T) {
 	withSites(t, world.Options{}, []string{"hub~a"}, func(_ *testing.T, s *sites) {
 		ids := strandedGateway(s)
-		pass(40 * time.Second)
+		bubble.Pass(40 * time.Second)
 		s.Resign()
 		s.Lead()
 		s.expectGap(21*time.Second, ids...)
@@ -97,14 +98,14 @@ func TestTopologyChangesAgainWhileRoutesMove(t *testing.T) {
 				}
 				s.Settle()
 				s.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
-					return func(*southbound.Answer) { pass(3 * roundTrip) }
+					return func(*southbound.Answer) { bubble.Pass(3 * roundTrip) }
 				})
 				random := rand.New(rand.NewPCG(seed, 0))
 				for range 12 {
 					s.SetTopology(world.Segment("all", append(choices[random.IntN(len(choices))], "b~c", "c~d")...))
-					pass(time.Duration(random.IntN(1500)) * time.Millisecond)
+					bubble.Pass(time.Duration(random.IntN(1500)) * time.Millisecond)
 				}
-				pass(10 * time.Second)
+				bubble.Pass(10 * time.Second)
 				if err := s.arrive(ids...); err != nil {
 					t.Error(err)
 				}
@@ -130,7 +131,7 @@ func TestReplacedLinkLeavesNoRouteAtAThirdNode(t *testing.T) {
 			t.Fatal("one node has both links")
 		}
 		s.reconnect(old)
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		s.SetTopology(world.Segment("all", append(links, "d~c")...))
 		s.expectGap(4*time.Second, ids...)
 		if s.Link("a", "b").ID == before {

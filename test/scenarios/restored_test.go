@@ -6,6 +6,7 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -25,11 +26,11 @@ func TestNamesNewerThanABackupSurviveItsRestore(t *testing.T) {
 			if call.NodeID != a.ID() || !call.ListRoutes {
 				return nil
 			}
-			return func(*southbound.Answer) { pass(12 * time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(12 * time.Second) }
 		})
 		w.Restore(saved)
 		for i := range 300 {
-			pass(100 * time.Millisecond)
+			bubble.Pass(100 * time.Millisecond)
 			if arrivals(t, w, b.ID(), x, a.ID()) != 1 {
 				t.Fatalf("%d ms after the restore a message does not arrive", 100*(i+1))
 			}
@@ -56,11 +57,11 @@ func TestNamesNewerThanABackupSurviveASlowLog(t *testing.T) {
 			if call.NodeID != a.ID() || !call.ListRoutes {
 				return nil
 			}
-			return func(*southbound.Answer) { pass(12 * time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(12 * time.Second) }
 		})
 		w.Restore(saved)
 		for i := range 300 {
-			pass(100 * time.Millisecond)
+			bubble.Pass(100 * time.Millisecond)
 			switch i {
 			case 115:
 				w.Replica().Stall(true)
@@ -99,10 +100,10 @@ func TestDeletionsDoNotWaitForeverAfterARestore(t *testing.T) {
 			return nil
 		})
 		a.Withdraw(x)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		w.Taps.Record()
 		w.Restore(saved)
-		pass(2 * time.Minute)
+		bubble.Pass(2 * time.Minute)
 		deleted := 0
 		for _, command := range w.Taps.Commands(b.ID()) {
 			deleted += len(command.GetRoutesToDelete())

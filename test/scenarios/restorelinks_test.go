@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -18,7 +19,7 @@ func TestARestoreKeepsTheLinksThatWork(t *testing.T) {
 			withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *simulator.Node) {
 				saved, old := s.Save(), s.Link("a", "b").ID
 				s.ShutDown(a)
-				pass(time.Minute)
+				bubble.Pass(time.Minute)
 				id := returns(s, a)
 				if s.Settle(); s.Link("a", "b").ID == old {
 					t.Fatal("the link has kept its id")
@@ -35,7 +36,7 @@ func TestARestoreKeepsALinkThatHasMovedToAnotherPod(t *testing.T) {
 		s.Settle()
 		saved := s.Save()
 		s.ShutDown(a)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if s.Settle(); s.Link("a", "b").SourceNode != second.ID() {
 			t.Fatal("the link has not moved")
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -30,7 +31,7 @@ func expectNoStorm(t *testing.T, triesAMinute int, reached ...string) {
 		w.Taps.Record()
 		began := w.View().Index()
 		const minutes = 60
-		pass(minutes * time.Minute)
+		bubble.Pass(minutes * time.Minute)
 		tries := 0
 		for _, push := range w.Taps.Pushes(a.ID()) {
 			if push.Command != nil {
@@ -63,7 +64,7 @@ func TestSuccessResetsTheBackOff(t *testing.T) {
 			})
 			w.Taps.Record()
 			a.Announce(world.Name(name))
-			pass(90 * time.Second)
+			bubble.Pass(90 * time.Second)
 			var tries []time.Time
 			for _, push := range w.Taps.Pushes(b.ID()) {
 				if push.Connections || push.Command != nil {

@@ -18,6 +18,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -53,7 +54,7 @@ func TestUndeletableRouteOfANameThatIsGoneCostsNoLink(t *testing.T) {
 		a, _ := undeletable(t, w)
 		before := w.Link("a", "b").ID
 		a.Withdraw(world.Name("x"))
-		pass(time.Hour)
+		bubble.Pass(time.Hour)
 		if left := w.Network.Leftovers(); len(left) != 1 {
 			t.Errorf("left are %v", left)
 		}
@@ -75,7 +76,7 @@ func TestAThousandUndeletableRoutesCostALinkWhereMemoryIsShort(t *testing.T) {
 		for _, count := range []int{999, 1} {
 			for i := range count {
 				a.Announce(world.Name(fmt.Sprint("x", count, "-", i)))
-				pass(time.Millisecond)
+				bubble.Pass(time.Millisecond)
 			}
 			w.Converge()
 			b.CloseStream()
@@ -83,9 +84,9 @@ func TestAThousandUndeletableRoutesCostALinkWhereMemoryIsShort(t *testing.T) {
 			before := w.Link("a", "b").ID
 			for _, name := range a.Names() {
 				a.Withdraw(name)
-				pass(time.Millisecond)
+				bubble.Pass(time.Millisecond)
 			}
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			if replaced := w.Link("a", "b").ID != before; replaced != (count == 1) {
 				t.Errorf("after %d more routes the link was made anew: %v", count, replaced)
 			}
@@ -124,7 +125,7 @@ func TestUndeletableRouteWaitsForTheOtherEnd(t *testing.T) {
 		a, _ := undeletable(t, w)
 		before := w.Link("a", "b").ID
 		a.Withdraw(world.Name("x"))
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		a.CloseStream()
 		w.Settle()
 		if now := w.Link("a", "b").ID; now != before {
@@ -142,9 +143,9 @@ func TestUndeletableRouteWaitsForTheReplicaOfTheOtherEnd(t *testing.T) {
 		w.Taps.Unreach(true)
 		w.Network.Node("c/n").Announce(x)
 		a.Withdraw(x)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		a.CloseStream()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		w.Taps.Unreach(false)
 		w.Settle()
 		if now := w.Link("a", "b").ID; now != before {
@@ -183,12 +184,12 @@ func TestALateWithdrawalMakesNoUndeletableRoute(t *testing.T) {
 		w.Settle()
 		speak := speechless(t, w, other.ID())
 		source.CloseStream()
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		if at := arrivals(t, w, other.ID(), x, source.ID()); at != 1 {
 			t.Fatalf("%d arrivals after the link was dialled again", at)
 		}
 		speak()
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		source.Withdraw(x)
 		w.Settle()
 		if now := w.Link("a", "b").ID; now != id {
@@ -358,13 +359,13 @@ func TestRouteWaitsNoLongerThanItsLinkIsDown(t *testing.T) {
 		x := world.Name("x")
 		refuse(w, other.ID(), x, "connection with link id not found")
 		source.Announce(x)
-		pass(50 * time.Millisecond)
+		bubble.Pass(50 * time.Millisecond)
 		w.Taps.Set(nil)
 		if route, err := routeAt(w, other.ID(), x); err != nil || route.Status == fsm.RouteApplied {
 			t.Fatalf("refused was a route that is %+v, %v", route, err)
 		}
 		source.CloseStream()
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 		if route, err := routeAt(w, other.ID(), x); err != nil || route.Status != fsm.RouteApplied {
 			t.Errorf("half a second after its source came back the route is %+v, %v", route, err)
 		}
@@ -404,7 +405,7 @@ func TestRefusedRoute(t *testing.T) {
 			}
 			return err
 		})
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		w.Taps.Set(nil)
 		w.Settle()
 	})
@@ -417,7 +418,7 @@ func TestARefusalThatIsLongerThanACommandIsShown(t *testing.T) {
 		bad := world.Name("bad")
 		refuse(w, b.ID(), bad, strings.Repeat("no ", 200_000))
 		a.Announce(bad)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if route, err := routeAt(w, b.ID(), bad); err != nil || !strings.HasPrefix(route.Message, "no no") {
 			t.Errorf("the route is %+v: %v", route, err)
 		}
@@ -437,7 +438,7 @@ func TestRefusedRouteIsGivenUpUntilTheNextEvent(t *testing.T) {
 		w.Taps.Record()
 		start := time.Now()
 		a.Announce(bad)
-		pass(time.Hour)
+		bubble.Pass(time.Hour)
 		var tries []string
 		for _, push := range w.Taps.Pushes(b.ID()) {
 			if push.Command != nil {
@@ -462,7 +463,7 @@ func TestRefusedRouteIsTriedAgainByASweep(t *testing.T) {
 		bad := world.Name("bad")
 		refuse(w, b.ID(), bad, "datapath says no")
 		a.Announce(bad)
-		pass(59 * time.Second) // it may be refused, and given up, a second time
+		bubble.Pass(59 * time.Second) // it may be refused, and given up, a second time
 		w.Taps.Set(nil)
 		w.Eventually("the route is applied", 2*time.Minute, func() error {
 			route, err := routeAt(w, b.ID(), bad)
@@ -487,7 +488,7 @@ func TestBackOffAfterRequestsThatFail(t *testing.T) {
 		})
 		w.Taps.Record()
 		a.Announce(world.Name("x"))
-		pass(2 * time.Hour)
+		bubble.Pass(2 * time.Hour)
 		var gaps []string
 		var last time.Time
 		count := 0

@@ -7,8 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -46,19 +47,19 @@ func TestNoCommandNamesASchema(t *testing.T) {
 		a.LoseClaims(true)
 		c.LoseClaims(true)
 		w.Start(c)
-		pass(40 * time.Second)
+		bubble.Pass(40 * time.Second)
 		w.Taps.Set(nil)
 		c.LoseClaims(false)
 		a.LoseClaims(false)
 		w.Settle()
 		a.Withdraw(world.Name("x"))
 		w.Network.Break(w.Link("a", "b").ID)
-		pass(3 * time.Minute)
+		bubble.Pass(3 * time.Minute)
 		if err := b.Deregister(t.Context()); err != nil {
 			t.Error(err)
 		}
 		c.Kill()
-		pass(time.Hour)
+		bubble.Pass(time.Hour)
 		mu.Lock()
 		defer mu.Unlock()
 		for _, kind := range []string{

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -63,7 +64,7 @@ func TestTemplateThatFailsKeepsTheTopology(t *testing.T) {
 		odd := w.Join("[7", "n") // it opens a list in YAML
 		wantError("segments-template rendered invalid YAML")
 		index := w.View().Index()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if now := w.View().Index(); now-index > 3 {
 			t.Errorf("%d commands while nothing changed", now-index)
 		}

@@ -9,8 +9,9 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -57,7 +58,7 @@ func TestRefusalsOfOneAnswerCountOnce(t *testing.T) {
 			refused++
 			w.Taps.Set(nil)
 			source.CloseStream()
-			pass(100 * time.Millisecond) // the source registers again
+			bubble.Pass(100 * time.Millisecond) // the source registers again
 		})
 		for i := range 5 {
 			source.Announce(world.Name(fmt.Sprint("x", i)))
@@ -84,14 +85,14 @@ func TestRefusalsOfAnEarlierConnectionDoNotAddUp(t *testing.T) {
 				done = true
 				w.Taps.Set(nil)
 				source.CloseStream()
-				pass(100 * time.Millisecond)
+				bubble.Pass(100 * time.Millisecond)
 			})
 			source.Announce(world.Name(fmt.Sprint("x", i)))
-			pass(200 * time.Millisecond)
+			bubble.Pass(200 * time.Millisecond)
 			if !done {
 				t.Fatal("no route was refused")
 			}
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 		}
 		w.Settle()
 		if now := w.Link("a", "b").ID; now != id {
@@ -123,7 +124,7 @@ func refusals(w *world.World, nodeID string, source *simulator.Node, series stri
 		return func(answer *southbound.Answer) {
 			if kind == 's' {
 				source.CloseStream()
-				pass(100 * time.Millisecond)
+				bubble.Pass(100 * time.Millisecond)
 			}
 			answer.Ack = &controllerpb.ConfigurationCommandAck{}
 			for _, route := range routes {
@@ -164,7 +165,7 @@ func TestThreeRefusalsInARow(t *testing.T) {
 						t.Fatalf("refused at %v", at())
 					}
 					source.Announce(world.Name(fmt.Sprint("x", i)))
-					pass(10 * time.Second)
+					bubble.Pass(10 * time.Second)
 					if test.times != "" && i > 0 {
 						t.Fatalf("refused at %v", at())
 					}
@@ -202,12 +203,12 @@ func TestALinkKeepsItsIDWhileItsSourceIsAway(t *testing.T) {
 					w.Settle()
 					w.Resign()
 					w.Lead() // nobody departs for ten seconds
-					pass(time.Second)
+					bubble.Pass(time.Second)
 				}
 				b.Kill()
 				for i := range 8 {
 					c.Announce(world.Name(fmt.Sprint(i)))
-					pass(time.Second)
+					bubble.Pass(time.Second)
 				}
 				w.Start(b)
 				w.Settle()

@@ -12,6 +12,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -106,22 +107,22 @@ func TestTheNextNearestInstanceTakesOver(t *testing.T) {
 func TestANewLeaderRemovesTheRouteToAFartherInstanceAtOnce(t *testing.T) {
 	options := world.Options{Reconciler: reconciler.Options{LongList: 1, ReconcilePeriod: 24 * time.Hour}}
 	world.Run(t, options, func(_ *testing.T, w *world.World) {
-		pass(time.Second) // the leadership begins before any session
+		bubble.Pass(time.Second) // the leadership begins before any session
 		m := newServiceMesh(w, "ab")
 		w.SetRules(&slimcppb.NameRule{Match: "org/ns/*", Nearest: true})
 		m.nodes["a"].Announce(instanceIn("a"))
 		m.soon("ba")
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 			call.Command = nil
-			return func(*southbound.Answer) { pass(2 * time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(2 * time.Second) }
 		})
 		m.nodes["b"].Announce(instanceIn("b"))
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 		w.Resign()
 		w.Taps.Set(nil)
 		w.Lead()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		m.soon("")
 		w.Settle()
 	})

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -33,12 +34,12 @@ func TestDeadRoutesOfAServiceWithTwoInstancesOnANodeAreReported(t *testing.T) {
 		w.Settle()
 		for _, instance := range []string{"v", "w"} { // Each reconnects before its old connection ends.
 			second.Announce(instanceIn(instance))
-			pass(time.Second)
+			bubble.Pass(time.Second)
 			second.Withdraw(instanceIn(instance))
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 		}
 		second.Withdraw(instanceIn("v"))
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		second.Withdraw(instanceIn("w"))
 		first.Announce(instanceIn("x"))
 		first.Announce(instanceIn("y"))

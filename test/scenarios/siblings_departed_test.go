@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -15,8 +16,8 @@ func TestRouteToADepartedPeerIsReportedAfterAnElection(t *testing.T) {
 	elect := func(w *world.World) { w.Resign(); w.Lead() }
 	startSuccessor := func(w *world.World) { w.Network.Node("a/1").Announce(simulator.NewName("org", "ns", "a2", 1, 2)) }
 	for order, steps := range map[string][]func(*world.World){
-		"the agent starts afterwards":  {elect, func(*world.World) { pass(time.Minute) }, startSuccessor},
-		"the agent starts just before": {startSuccessor, func(*world.World) { pass(time.Second) }, elect},
+		"the agent starts afterwards":  {elect, func(*world.World) { bubble.Pass(time.Minute) }, startSuccessor},
+		"the agent starts just before": {startSuccessor, func(*world.World) { bubble.Pass(time.Second) }, elect},
 	} {
 		for sweeps, options := range map[string]world.Options{
 			"no sweeps":   noSweep(world.Options{}),
@@ -29,7 +30,7 @@ func TestRouteToADepartedPeerIsReportedAfterAnElection(t *testing.T) {
 					peer.Announce(world.Name("a2"))
 					w.Settle()
 					peer.Kill()
-					pass(5 * time.Minute)
+					bubble.Pass(5 * time.Minute)
 					w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: "a/2"}}})
 					for _, step := range steps {
 						step(w)
@@ -46,12 +47,12 @@ func TestRouteToAPeerThatCameAndWentBetweenTwoListsIsReported(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(_ *testing.T, w *world.World) {
 		staticGroup(w, "1")
 		w.Network.Node("a/1").Announce(simulator.NewName("org", "ns", "a2", 1, 2))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		peer := w.Join("a", "2", withStaticPeers)
 		peer.Announce(world.Name("a2"))
-		pass(2 * time.Second)
+		bubble.Pass(2 * time.Second)
 		peer.Kill()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: "a/2"}}})
 		awaitSiblingFindings(w, lookBound, "a/1 keeps [a2] at [a/2]")
 	})
@@ -60,10 +61,10 @@ func TestRouteToAPeerThatCameAndWentBetweenTwoListsIsReported(t *testing.T) {
 func TestNodeWithoutPeersIsNotReadForAChangeOfNames(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		staticGroup(w, "1")
-		pass(lookBound)
+		bubble.Pass(lookBound)
 		w.Taps.Record()
 		w.Network.Node("a/1").Announce(world.Name("new"))
-		if pass(lookBound); len(w.Taps.Pushes("a/1")) > 0 {
+		if bubble.Pass(lookBound); len(w.Taps.Pushes("a/1")) > 0 {
 			t.Errorf("the node was asked %v", w.Taps.Pushes("a/1"))
 		}
 	})
@@ -77,7 +78,7 @@ func TestRouteToAnInstanceThatEndsJustBeforeAnElectionIsReported(t *testing.T) {
 		restartInTurn(w, "2")
 		keepSiblingFindings(t, w, 5*time.Minute, "")
 		w.Network.Node("a/2").Withdraw(world.Name("a2"))
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		w.Resign()
 		w.Lead()
 		awaitSiblingFindings(w, lookBound, "a/1 keeps [a2] at [a/2]")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -30,9 +31,9 @@ func TestNoLinkIsReplacedForAPing(t *testing.T) {
 				s.reconnect(b)
 				before := s.Link("a", "b").ID
 				a.Withdraw(first.Wire())
-				pass(time.Second)
+				bubble.Pass(time.Second)
 				b.Announce(second.Wire())
-				pass(time.Hour)
+				bubble.Pass(time.Hour)
 				if replaced := s.Link("a", "b").ID != before; replaced != c.replaced {
 					t.Errorf("the link was replaced: %v", replaced)
 				}

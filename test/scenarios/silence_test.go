@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/reconciler"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -22,7 +23,7 @@ func TestStalledNodeHoldsUpNobody(t *testing.T) {
 		for _, group := range []string{"b", "c", "d", "e"} {
 			w.Join(group, "n").Announce(world.Name("app-" + group))
 		}
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		sibling := w.Join("a", "n2", world.NoExternal)
 		w.Eventually("the others are linked", 5*time.Second, func() error {
 			return errors.Join(applied(w, "b", "c")(), applied(w, "c", "d")(), applied(w, "d", "e")())
@@ -54,15 +55,15 @@ func TestOverdueNodeIsAskedForItsListsOnce(t *testing.T) {
 		w.Settle()
 		b.Stall(true)
 		a.Announce(world.Name("x"))
-		pass(time.Second) // what was sent is out
+		bubble.Pass(time.Second) // what was sent is out
 		w.Taps.Record()
 		start := time.Now()
-		pass(88 * time.Second)
+		bubble.Pass(88 * time.Second)
 		if pushes := w.Taps.Pushes(b.ID()); len(pushes) != 0 {
 			t.Errorf("%d requests before 90 s", len(pushes))
 		}
 		a.Announce(world.Name("y"))
-		pass(time.Hour)
+		bubble.Pass(time.Hour)
 		pushes := w.Taps.Pushes(b.ID())
 		for _, push := range pushes {
 			if push.Command != nil {
@@ -86,7 +87,7 @@ func TestStalledNodeThatDies(t *testing.T) {
 		w.Settle()
 		a.Stall(true)
 		w.Network.Node("b/n").Announce(world.Name("z"))
-		pass(2 * time.Minute)
+		bubble.Pass(2 * time.Minute)
 		a.Kill()
 		w.Settle()
 	})
@@ -103,7 +104,7 @@ func TestTwoConnectionsWithOneID(t *testing.T) {
 		w.Settle()
 		old.Stall(true)
 		w.Network.Node("b/n").Announce(world.Name("z")) // it stalls over this route
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		old.CloseStream()
 		w.Eventually("the sibling has dialled", time.Minute, func() error {
 			if links := w.Network.Links(); len(links) != 2 {
@@ -111,7 +112,7 @@ func TestTwoConnectionsWithOneID(t *testing.T) {
 			}
 			return nil
 		})
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		old.Stall(false)
 		w.Settle()
 	})
@@ -133,7 +134,7 @@ func TestAnOperatorsListRequest(t *testing.T) {
 
 		b.Stall(true)
 		a.Announce(world.Name("y"))
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		start := time.Now()
 		_, err = w.Reconciler().ListConnections(t.Context(), b.ID())
 		var busy *reconciler.BusyError
@@ -148,14 +149,14 @@ func TestAnOperatorsListRequest(t *testing.T) {
 			_, err := w.Reconciler().ListRoutes(context.Background(), b.ID())
 			answer <- err
 		}()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		b.Stall(false)
 		if err := <-answer; err != nil {
 			t.Errorf("a node that answers again: %v", err)
 		}
 
 		b.Kill()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if _, err := w.Reconciler().ListConnections(t.Context(), b.ID()); !errors.Is(err, reconciler.ErrNotConnected) {
 			t.Errorf("a node that is gone: %v", err)
 		}
@@ -182,14 +183,14 @@ func TestAnOperatorsRequestIsNotStarved(t *testing.T) {
 		w.Settle()
 		b.Stall(true)
 		w.Start(a)
-		pass(5 * time.Second)
+		bubble.Pass(5 * time.Second)
 		w.Taps.Record()
 		answer := make(chan error, 1)
 		go func() {
 			_, err := w.Reconciler().ListConnections(context.Background(), b.ID())
 			answer <- err
 		}()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		b.Stall(false)
 		if err := <-answer; err != nil {
 			t.Error(err)
@@ -219,7 +220,7 @@ func TestNodeThatDialsAnEndpointThatHasGone(t *testing.T) {
 					a.Stall(stalled)
 					return nil
 				})
-				pass(5 * time.Second)
+				bubble.Pass(5 * time.Second)
 				b.Kill()
 				b.RefuseConnections(false)
 				move := func(port int) {
@@ -230,7 +231,7 @@ func TestNodeThatDialsAnEndpointThatHasGone(t *testing.T) {
 				}
 				move(2)
 				a.Stall(false)
-				pass(20 * time.Minute)
+				bubble.Pass(20 * time.Minute)
 				if !w.Record(a.ID()).Silent {
 					t.Error("a node that does not answer is not taken for silent")
 				}

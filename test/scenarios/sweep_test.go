@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -17,15 +18,15 @@ func TestSweepsAskEachNodeOnceAPeriodInSlices(t *testing.T) {
 		for i := range nodes {
 			w.Join(fmt.Sprint("g", i%2), fmt.Sprint("n", i))
 		}
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		w.Taps.Record()
-		pass(39 * time.Second)
+		bubble.Pass(39 * time.Second)
 		if pushes := w.Taps.Pushes("g0/n0"); len(pushes)+len(w.Taps.Pushes("g1/n1"))+len(w.Taps.Pushes("g0/n2")) > 0 {
 			t.Error("nodes are swept in the first period")
 		}
-		pass(3 * time.Second / 2)
+		bubble.Pass(3 * time.Second / 2)
 		w.Taps.Record()
-		pass(periods * time.Minute)
+		bubble.Pass(periods * time.Minute)
 		slices := map[time.Time]int{}
 		for node := range w.View().Nodes() {
 			var asked []time.Time

@@ -10,6 +10,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -19,15 +20,15 @@ import (
 func large(t *testing.T, play func(t *testing.T, w *world.World, a, b *simulator.Node)) {
 	t.Helper()
 	world.Run(t, world.Options{Reconciler: reconciler.Options{LongList: 1, ReconcilePeriod: 24 * time.Hour}}, func(t *testing.T, w *world.World) {
-		pass(time.Second) // the leadership begins before any session
+		bubble.Pass(time.Second) // the leadership begins before any session
 		a, b := w.Join("a", "n"), w.Join("b", "n")
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		a.Announce(world.Name("x"))
 		a.Announce(world.Name("y"))
 		b.Announce(world.Name("of b"))
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		play(t, w, a, b)
-		pass(2 * time.Minute) // tombstones go
+		bubble.Pass(2 * time.Minute) // tombstones go
 		if defects, doubled := w.Defects(), w.Network.Duplicates(); len(defects)+len(doubled) > 0 {
 			t.Errorf("defects: %v, set twice: %v", defects, doubled)
 		}
@@ -60,12 +61,12 @@ func TestChangesGoOnBeforeANewLeaderHasReadAnyRoutes(t *testing.T) {
 		a.Announce(world.Name("new"))
 		a.Withdraw(world.Name("x"))
 		w.Lead()
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if arrivals(t, w, b.ID(), world.Name("new"), a.ID()) != 1 || len(world.Routes(b)) != 2 {
 			t.Errorf("node b has the routes %v", world.Routes(b))
 		}
 		wantLists(0, 0, 0)
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		wantLists(2, 0, 0)
 	})
 }
@@ -78,13 +79,13 @@ func TestAgentsThatStartDuringATakeoverEndWithoutAList(t *testing.T) {
 		wantLists := countLists(t, w)
 		a.Announce(world.Name("brief"))
 		a.Announce(world.Name("lasting"))
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 		a.Withdraw(world.Name("brief"))
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 		wantLists(0, 0, 0)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		a.Withdraw(world.Name("lasting"))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		wantLists(2, 0, 0)
 	})
 }
@@ -94,14 +95,14 @@ func TestANameThatWasRoutedDuringATakeoverMovesOnlyWithAList(t *testing.T) {
 		w.Resign()
 		w.Lead()
 		a.Announce(world.Name("new"))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		c := w.Join("c", "n")
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		c.Announce(world.Name("new"))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		w.Taps.Record()
 		a.Withdraw(world.Name("new"))
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		for _, push := range w.Taps.Pushes(b.ID()) {
 			if push.Command == nil && !push.Connections {
 				return
@@ -132,7 +133,7 @@ func TestANewLeaderFindsALinkThatWasLost(t *testing.T) {
 		})
 		w.Network.Break(w.Link("a", "b").ID)
 		w.Lead()
-		if pass(time.Second); len(w.Network.Links()) != 1 {
+		if bubble.Pass(time.Second); len(w.Network.Links()) != 1 {
 			t.Error("the link was not dialled again")
 		}
 	})
@@ -146,17 +147,17 @@ func TestUnconfirmedNamesTravelBesideTheDigest(t *testing.T) {
 				if !arrived {
 					call.Command = nil
 				}
-				return func(*southbound.Answer) { pass(2 * time.Second) }
+				return func(*southbound.Answer) { bubble.Pass(2 * time.Second) }
 			})
 			a.Announce(world.Name("new"))
-			pass(500 * time.Millisecond)
+			bubble.Pass(500 * time.Millisecond)
 			a.Withdraw(world.Name("x"))
-			pass(500 * time.Millisecond)
+			bubble.Pass(500 * time.Millisecond)
 			w.Resign()
 			w.Taps.Set(nil)
 			wantLists := countLists(t, w)
 			w.Lead()
-			pass(11 * time.Second)
+			bubble.Pass(11 * time.Second)
 			wantLists(2, 0, 0)
 		})
 	}
@@ -178,7 +179,7 @@ func TestADigestThatDiffersHasTheListReadInFull(t *testing.T) {
 				})
 				wantLists := countLists(t, w)
 				w.Lead()
-				pass(11 * time.Second)
+				bubble.Pass(11 * time.Second)
 				wantLists(1, 1, 1)
 			})
 		})
@@ -191,7 +192,7 @@ func TestAnOlderReplicaAnswersWithTheRoutes(t *testing.T) {
 		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) { call.Digest = nil; return nil })
 		wantLists := countLists(t, w)
 		w.Lead()
-		pass(11 * time.Second)
+		bubble.Pass(11 * time.Second)
 		wantLists(0, 0, 2)
 	})
 }
@@ -201,14 +202,14 @@ func TestANodeWithoutLinksIsListedOnlyIfAWithdrawalIsUnverified(t *testing.T) {
 		node, wantLists := w.AddNode("a", "other"), countLists(t, w)
 		node.Announce(world.Name("z"))
 		w.Start(node)
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		node.CloseStream()
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		wantLists(0, 0, 0)
 		node.Kill()
 		node.Withdraw(world.Name("z"))
 		w.Start(node)
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		if _, announced := w.View().NameRecord(world.Key(world.Name("z"))); announced {
 			t.Error("a name that ended with the node's process is still announced")
 		}
@@ -224,14 +225,14 @@ func TestSuspendedDetectionOfSilenceIsShown(t *testing.T) {
 		for i := range 8 {
 			nodes = append(nodes, w.Join("a", fmt.Sprint("n", i)))
 		}
-		if pass(time.Second); !held("new_leader") || held("many_nodes") {
+		if bubble.Pass(time.Second); !held("new_leader") || held("many_nodes") {
 			t.Error("a new leader's hold is not shown as such")
 		}
 		for _, node := range nodes {
 			node.Stall(true)
 			defer node.Stall(false)
 		}
-		if pass(130 * time.Second); held("new_leader") || !held("many_nodes") {
+		if bubble.Pass(130 * time.Second); held("new_leader") || !held("many_nodes") {
 			t.Error("the hold for many nodes is not shown as such")
 		}
 	})
@@ -241,11 +242,11 @@ func TestANewLeaderSetsARefusedRouteAtOnce(t *testing.T) {
 	large(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		refuse(w, b.ID(), world.Name("new"), "datapath says no")
 		a.Announce(world.Name("new"))
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		w.Resign()
 		w.Taps.Set(nil)
 		w.Lead()
-		if pass(time.Second); len(world.Routes(b)) != 3 {
+		if bubble.Pass(time.Second); len(world.Routes(b)) != 3 {
 			t.Errorf("node b has the routes %v", world.Routes(b))
 		}
 	})
@@ -267,13 +268,13 @@ func TestANewLeaderSendsAtOnceWhatNeverArrived(t *testing.T) {
 					return func(answer *southbound.Answer) { *answer = southbound.Answer{Err: southbound.ErrQueueFull} }
 				})
 				want := change(w, a)
-				if pass(5 * time.Second); len(world.Routes(b)) == want {
+				if bubble.Pass(5 * time.Second); len(world.Routes(b)) == want {
 					t.Fatal("the change has arrived")
 				}
 				w.Resign()
 				w.Taps.Set(nil)
 				w.Lead()
-				if pass(time.Second); len(world.Routes(b)) != want {
+				if bubble.Pass(time.Second); len(world.Routes(b)) != want {
 					t.Errorf("node b has the routes %v, want %d", world.Routes(b), want)
 				}
 			})
@@ -286,13 +287,13 @@ func TestANewLeaderReadsTheRoutesBeforeAFullState(t *testing.T) {
 	large(t, func(t *testing.T, w *world.World, _, b *simulator.Node) {
 		w.SetTopology(world.Segment("default", "a~b"))
 		w.Join("secure", "n", func(o *simulator.NodeOptions) { o.TLSRequired = true })
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		w.Resign()
 		w.Taps.Record()
 		w.Lead()
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 		w.SetTopology(world.Segment("default", "a~b", "b~secure"))
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		for _, push := range w.Taps.Pushes(b.ID()) {
 			if push.Command != nil {
 				t.Errorf("sent before the routes were read: %v", push.Command)
@@ -312,12 +313,12 @@ func TestUnconfirmedNamesWaitWhileTheListsOfOthersAreRead(t *testing.T) {
 		for i := range 20 { // more than are listed at once
 			w.Join(fmt.Sprint("g", i), "n")
 		}
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		w.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
-			return func(*southbound.Answer) { pass(time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(time.Second) }
 		})
 		a.Announce(world.Name("new"))
-		pass(500 * time.Millisecond)
+		bubble.Pass(500 * time.Millisecond)
 		w.Resign()
 		w.Lead()
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -31,11 +32,11 @@ func TestTombstonesDoNotWaitForANodeThatDoesNotAnswer(t *testing.T) {
 			for i := range 100 {
 				name := world.Name(fmt.Sprintf("job-%d-%d", round, i))
 				a.Announce(name)
-				pass(10 * time.Millisecond)
+				bubble.Pass(10 * time.Millisecond)
 				a.Withdraw(name)
-				pass(10 * time.Millisecond)
+				bubble.Pass(10 * time.Millisecond)
 			}
-			pass(75 * time.Second)
+			bubble.Pass(75 * time.Second)
 			if n := tombstones(w); n > 0 {
 				t.Errorf("%d tombstones 75 s after %d names came and went", n, (round+1)*100)
 			}
@@ -62,7 +63,7 @@ func TestManyTombstonesGoAtOnce(t *testing.T) {
 		for i := range names {
 			a.Withdraw(world.Name(fmt.Sprint(i)))
 		}
-		pass(55 * time.Second)
+		bubble.Pass(55 * time.Second)
 		if n := tombstones(w); n != names {
 			t.Errorf("%d tombstones before the retention is over", n)
 		}
@@ -72,7 +73,7 @@ func TestManyTombstonesGoAtOnce(t *testing.T) {
 			}
 			return nil
 		})
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		if n := tombstones(w); n > 0 {
 			t.Errorf("%d tombstones a second after the first ones went", n)
 		}

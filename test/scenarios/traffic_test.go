@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -48,7 +49,7 @@ func newMeteredSite(w *world.World) *meteredSite {
 	s.node.Announce(world.Name("old"))
 	s.node.Announce(world.Name("stays"))
 	w.Settle()
-	pass(time.Minute)
+	bubble.Pass(time.Minute)
 	return s
 }
 
@@ -70,7 +71,7 @@ func (s *meteredSite) wantCost(t *testing.T, what string, lists int, maxBytes in
 	s.sent.Store(0)
 	began := time.Now()
 	change()
-	pass(20 * time.Second)
+	bubble.Pass(20 * time.Second)
 	maxBytes += beatBytes * int64(time.Since(began)/time.Second)
 	if read, sent := routeListsOf(s.World, s.node), s.sent.Load(); read != lists || sent > maxBytes {
 		t.Errorf("%s costs %d route lists and %d bytes, want %d and at most %d", what, read, sent, lists, maxBytes)
@@ -87,7 +88,7 @@ func TestTrafficOfOneChange(t *testing.T) {
 		s.wantCost(t, "a name of another site", 0, 500, func() { w.Network.Node("hub/n").Announce(name) })
 		w.Restart()
 		w.Settle()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		s.wantCost(t, "a name that ends after a restart", 1, 2000, func() { s.node.Withdraw(world.Name("old")) })
 	})
 }
@@ -95,7 +96,7 @@ func TestTrafficOfOneChange(t *testing.T) {
 func TestTrafficOfAnIdleSite(t *testing.T) {
 	suite.Long(t)
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
-		newMeteredSite(w).wantCost(t, "a round of ten sweeps", 1, 12_000, func() { pass(580 * time.Second) })
+		newMeteredSite(w).wantCost(t, "a round of ten sweeps", 1, 12_000, func() { bubble.Pass(580 * time.Second) })
 	})
 }
 
@@ -103,16 +104,16 @@ func TestTrafficOfAnElectionHasNoListForABurstThatWasRead(t *testing.T) {
 	for since, want := range map[time.Duration]int{5 * time.Second: 1, 3 * time.Minute: 0} {
 		world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 			node := w.Join("a", "n")
-			pass(3 * time.Minute)
+			bubble.Pass(3 * time.Minute)
 			for i := range 70 {
 				node.Announce(world.Name(fmt.Sprint(i)))
-				pass(time.Millisecond)
+				bubble.Pass(time.Millisecond)
 			}
-			pass(since)
+			bubble.Pass(since)
 			w.Resign()
 			w.Taps.Record()
 			w.Lead()
-			pass(50 * time.Second)
+			bubble.Pass(50 * time.Second)
 			if lists := routeListsOf(w, node); lists != want {
 				t.Errorf("%v after a burst, a new leader reads %d route lists, want %d", since, lists, want)
 			}

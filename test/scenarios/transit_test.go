@@ -7,6 +7,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -36,9 +37,9 @@ func TestRoutesAreConfirmedWhileADeadGroupHasNotDeparted(t *testing.T) {
 					s.addGroups("a", "c", "d")
 					s.cutOff(b)
 					b.PowerOff()
-					pass(15 * time.Second)
+					bubble.Pass(15 * time.Second)
 					s.Network.Node("d/n").Announce(world.Name("later"))
-					pass(time.Second)
+					bubble.Pass(time.Second)
 					if pending := pendingOverHealthyLinks(s.View()); len(pending) > 0 || departed(s.World, b.ID()) {
 						t.Errorf("pending are %v, and b is %v", pending, s.Record(b.ID()).State)
 					}
@@ -55,7 +56,7 @@ func TestRoutesAreConfirmedWhileADeadGroupHasNotDeparted(t *testing.T) {
 func TestExplainFailsForALostLinkOfASilentSource(t *testing.T) {
 	for name, lose := range map[string]func(s *sites, acceptor *simulator.Node, link string){
 		"before the silence shows": func(s *sites, _ *simulator.Node, link string) { s.Network.Break(link) },
-		"afterwards":               func(s *sites, _ *simulator.Node, link string) { pass(3 * time.Minute); s.Network.Break(link) },
+		"afterwards":               func(s *sites, _ *simulator.Node, link string) { bubble.Pass(3 * time.Minute); s.Network.Break(link) },
 		"between two silent ends":  func(s *sites, acceptor *simulator.Node, link string) { acceptor.Stall(true); s.Network.Break(link) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -65,7 +66,7 @@ func TestExplainFailsForALostLinkOfASilentSource(t *testing.T) {
 				s.Settle()
 				source.Stall(true)
 				lose(s, acceptor, s.Link("a", "b").ID)
-				pass(3 * time.Minute)
+				bubble.Pass(3 * time.Minute)
 				if got := explainRoute(t, s.World, "org/ns/x", "a"); got.GetWorks() || s.Network.Share("a/n", world.Name("x")) > 0 {
 					t.Errorf("%v of the messages arrive: %v", s.Network.Share("a/n", world.Name("x")), got)
 				}
@@ -85,7 +86,7 @@ func TestExplainDoesNotVouchForSessionsThatComeToASilentNode(t *testing.T) {
 			s.Settle()
 			s.Network.Node("b/n").Stall(true)
 			s.Network.Node("a/n").Announce(world.Name("unanswered"))
-			pass(3 * time.Minute)
+			bubble.Pass(3 * time.Minute)
 			if got := explainRoute(t, s.World, serviceName, "a"); got.GetReason().String() != "REASON_NODE_SILENT" {
 				t.Errorf("with instances on %v: %v", hosts, got)
 			}
@@ -105,7 +106,7 @@ func TestManyNodesThatStopAnsweringTogetherAreNamedInTheEnd(t *testing.T) {
 		}
 		w.Lead()
 		for _, want := range []bool{false, true} {
-			pass(4 * time.Minute)
+			bubble.Pass(4 * time.Minute)
 			if got := !w.View().AnyMember("a", func(node *fsm.Node) bool { return !node.Silent }); got != want {
 				t.Errorf("all are silent: %t, want %t", got, want)
 			}

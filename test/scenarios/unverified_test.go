@@ -11,6 +11,7 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -20,7 +21,7 @@ func slowLists(w *world.World, delay time.Duration) {
 		if !call.ListRoutes {
 			return nil
 		}
-		return func(*southbound.Answer) { pass(delay) }
+		return func(*southbound.Answer) { bubble.Pass(delay) }
 	})
 }
 
@@ -47,7 +48,7 @@ func TestSlowListKeepsAServedName(t *testing.T) {
 		slowLists(w, 2500*time.Millisecond)
 		w.Network.Break(w.Link("a", "b").ID)
 		for range 100 {
-			pass(100 * time.Millisecond)
+			bubble.Pass(100 * time.Millisecond)
 			if !announced(w, a, x) || !announced(w, b, x) {
 				t.Fatalf("a name that is served has gone: at a %v, at b %v", announced(w, a, x), announced(w, b, x))
 			}
@@ -64,7 +65,7 @@ func TestServedNameComesBackWithALateList(t *testing.T) {
 		a, b, x := servedByBoth(w)
 		slowLists(w, 9*time.Second)
 		w.Network.Break(w.Link("a", "b").ID)
-		pass(8 * time.Second)
+		bubble.Pass(8 * time.Second)
 		if announced(w, a, x) || announced(w, b, x) {
 			t.Errorf("withdrawals without an answer stand after 8 s: at a %v, at b %v", !announced(w, a, x), !announced(w, b, x))
 		}
@@ -93,19 +94,19 @@ func TestEachUnverifiedWithdrawalHasItsOwnTime(t *testing.T) {
 		w.Settle()
 		slowLists(w, 30*time.Second)
 		a.Withdraw(x)
-		pass(3500 * time.Millisecond)
+		bubble.Pass(3500 * time.Millisecond)
 		if !announced(w, a, x) {
 			t.Error("the first withdrawal stands already")
 		}
 		a.Withdraw(y)
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		if announced(w, a, x) {
 			t.Error("the first withdrawal does not stand after 6.5 s")
 		}
 		if !announced(w, a, y) {
 			t.Error("the second withdrawal stands after 3 s")
 		}
-		pass(4 * time.Second)
+		bubble.Pass(4 * time.Second)
 		if announced(w, a, y) {
 			t.Error("the second withdrawal does not stand after 7 s")
 		}
@@ -121,16 +122,16 @@ func TestUnverifiedWithdrawalMakesNoStormOfLists(t *testing.T) {
 		a, _, x := servedByBoth(w)
 		slowLists(w, 9*time.Second)
 		w.Network.Break(w.Link("a", "b").ID)
-		pass(7 * time.Second)
+		bubble.Pass(7 * time.Second)
 		if announced(w, a, x) {
 			t.Fatal("the withdrawal does not stand after 7 s")
 		}
 		a.Withdraw(x)
 		a.Announce(x)
 		slowLists(w, 10*time.Millisecond)
-		pass(20 * time.Second)
+		bubble.Pass(20 * time.Second)
 		w.Taps.Record()
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		if n := len(w.Taps.Pushes(a.ID())); n > 0 {
 			t.Fatalf("%d requests in ten seconds in which nothing happened", n)
 		}
@@ -146,12 +147,12 @@ func TestServedNamesComeBackAfterALogThatStoodStill(t *testing.T) {
 		servedByBoth(w)
 		slowLists(w, 4500*time.Millisecond)
 		w.Network.Break(w.Link("a", "b").ID)
-		pass(4 * time.Second)
+		bubble.Pass(4 * time.Second)
 		w.Replica().Stall(true)
-		pass(6 * time.Second)
+		bubble.Pass(6 * time.Second)
 		w.Replica().Forget(2)
 		w.Replica().Stall(false)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		w.Replica().Forget(0)
 		w.Taps.Set(nil)
 		w.Settle()
@@ -165,7 +166,7 @@ func TestUnverifiedWithdrawalIsSettledOnceWhileTheLogStandsStill(t *testing.T) {
 		a, _, x := servedByBoth(w)
 		slowLists(w, time.Minute)
 		a.Withdraw(x)
-		pass(3 * time.Second)
+		bubble.Pass(3 * time.Second)
 		settled := map[*slimcppb.Audit]bool{}
 		var mu sync.Mutex
 		w.Replica().Refuse(func(command *slimcppb.Command) error {
@@ -177,7 +178,7 @@ func TestUnverifiedWithdrawalIsSettledOnceWhileTheLogStandsStill(t *testing.T) {
 			return nil
 		})
 		w.Replica().Stall(true)
-		pass(9 * time.Second) // less than a proposal may take
+		bubble.Pass(9 * time.Second) // less than a proposal may take
 		mu.Lock()
 		if len(settled) != 1 {
 			t.Errorf("%d proposals wait for the log", len(settled))
@@ -198,11 +199,11 @@ func TestALeaderChangeSettlesAnUnverifiedWithdrawalByTheNodesAnswer(t *testing.T
 			if !call.ListRoutes {
 				return nil
 			}
-			return func(*southbound.Answer) { pass(3 * time.Second) }
+			return func(*southbound.Answer) { bubble.Pass(3 * time.Second) }
 		})
 		w.Network.Break(w.Link("a", "b").ID)
 		w.SetTopology()
-		pass(time.Second) // the links end, the ends withdraw, and no list has come
+		bubble.Pass(time.Second) // the links end, the ends withdraw, and no list has come
 		record, _ := w.View().NameRecord(world.Key(x))
 		for _, announcer := range record.Announcers {
 			if announcer.UnverifiedAt == 0 {
@@ -213,7 +214,7 @@ func TestALeaderChangeSettlesAnUnverifiedWithdrawalByTheNodesAnswer(t *testing.T
 		w.Taps.Set(nil)
 		w.Lead()
 		for range 10_000 {
-			pass(time.Millisecond)
+			bubble.Pass(time.Millisecond)
 			if !announced(w, a, x) || !announced(w, b, x) {
 				t.Fatalf("a name that is served has gone: at a %v, at b %v", announced(w, a, x), announced(w, b, x))
 			}
@@ -235,7 +236,7 @@ func TestTheLastAnnouncerKeepsANameWhoseOldRouteEnds(t *testing.T) {
 		accepting.Announce(x)
 		s.Settle()
 		source.Withdraw(x)
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		if share := s.Network.Share(source.ID(), x); share != 1 || s.Link("a", "b").ID == link.ID {
 			t.Errorf("a share of %v arrives over link %s, which was %s", share, s.Link("a", "b").ID, link.ID)
 		}
@@ -252,12 +253,12 @@ func TestARouteThatIsForgottenBeforeItsAcknowledgementGoesWithItsName(t *testing
 		s.Settle()
 		s.Taps.Set(slowNode("a/n", 2*time.Second))
 		c.Announce(x)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		s.Network.Break(s.Link("a", "b").ID)
 		s.Taps.Set(nil)
 		s.Settle()
 		s.Join("d", "n", withTLS) // Its link is dialled with a full state.
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		link := s.Link("a", "c").ID
 		c.Withdraw(x) // The node acknowledges the deletion, and keeps one of two routes.
 		if s.Settle(); world.Routes(s.Network.Node("a/n"))[world.Key(x).String()+" over "+link] {
@@ -281,21 +282,21 @@ func TestANameStaysWhenASiblingThatServedItTooIsGone(t *testing.T) {
 				}
 				s.Settle()
 				s.Isolate(dies, true)
-				pass(45 * time.Second)
+				bubble.Pass(45 * time.Second)
 				if announced(s.World, dies, x) {
 					t.Fatal("the sibling has not departed")
 				}
 				if when == "after the departure" {
 					stays.Announce(x)
 				}
-				pass(3 * time.Minute) // longer than a tombstone stays
+				bubble.Pass(3 * time.Minute) // longer than a tombstone stays
 				dies.Kill()
-				pass(10 * time.Second)
+				bubble.Pass(10 * time.Second)
 				if share := s.Network.Share(caller.ID(), x); share != 1 {
 					t.Errorf("a share of %v arrives", share)
 				}
 				stays.Withdraw(x)
-				pass(time.Second)
+				bubble.Pass(time.Second)
 				if announced(s.World, stays, x) {
 					t.Error("the name outlasts its application")
 				}

@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -24,9 +25,9 @@ func TestPingTakesNoLinkFromACutOffGateway(t *testing.T) {
 		s.Settle()
 		s.steady(func() {
 			s.Isolate(b, true)
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			a.Announce(fsm.Name{C0: "a", C1: "slim-cp", C2: "ping", ID: note.NewPingID()}.Wire())
-			pass(30 * time.Second)
+			bubble.Pass(30 * time.Second)
 			s.Isolate(b, false)
 		}, "a/n", "b/n")
 	})
@@ -36,23 +37,23 @@ func TestRouteToAnEvictedSiteThatCannotBeDeletedIsReported(t *testing.T) {
 	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *simulator.Node) {
 		s.KillSidecar(b)
 		s.StartSidecar(b)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		s.Isolate(a, true)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		s.Apply(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "a"}}})
 		for _, wait := range []time.Duration{5 * time.Second, 15 * time.Minute} { // The link's record is purged in between.
-			pass(wait)
+			bubble.Pass(wait)
 			if err := s.arrive("a/n", "b/n"); err != nil || len(s.Record("b/n").StaleLinks) != 1 {
 				t.Errorf("after %v: stale links %v, messages: %v", wait, s.Record("b/n").StaleLinks, err)
 			}
 			s.Resign()
 			s.Lead()
 		}
-		if pass(time.Minute); len(s.Record("b/n").StaleLinks) != 1 {
+		if bubble.Pass(time.Minute); len(s.Record("b/n").StaleLinks) != 1 {
 			t.Error("a new leader has dropped the finding")
 		}
 		s.Isolate(a, false)
-		if pass(time.Minute); len(s.Record("b/n").StaleLinks) != 0 {
+		if bubble.Pass(time.Minute); len(s.Record("b/n").StaleLinks) != 0 {
 			t.Error("the finding outlasts the connection")
 		}
 	})
@@ -80,7 +81,7 @@ func TestRestoreThatWouldStopACutOffSiteNeedsForce(t *testing.T) {
 					t.Error("refused for a node that is connected")
 				}
 				s.Isolate(a, true)
-				pass(time.Minute)
+				bubble.Pass(time.Minute)
 				if err := restore(false); !errors.Is(err, fsm.ErrCutOff) || !strings.Contains(err.Error(), "a/n") || restore(true) != nil {
 					t.Errorf("without force: %v; with it: %v", err, restore(true))
 				}
@@ -100,17 +101,17 @@ func TestAMisleadingRouteGoesWhenACutOffGroupReturns(t *testing.T) {
 		d.Announce(world.Name("channel"))
 		s.Settle()
 		s.Isolate(b, true)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		s.Network.Break(s.Link("a", "c").ID) // Node a can then no longer delete its other route of the name (E4).
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		d.Withdraw(world.Name("channel"))
-		pass(15 * time.Minute)
+		bubble.Pass(15 * time.Minute)
 		index := s.View().Index()
-		if pass(time.Minute); len(s.Record(a.ID()).StaleLinks) != 1 || s.View().Index() != index {
+		if bubble.Pass(time.Minute); len(s.Record(a.ID()).StaleLinks) != 1 || s.View().Index() != index {
 			t.Fatalf("stale links %v; the log has grown by %d", s.Record(a.ID()).StaleLinks, s.View().Index()-index)
 		}
 		s.Isolate(b, false)
-		if pass(30 * time.Second); len(s.Record(a.ID()).StaleLinks) != 0 {
+		if bubble.Pass(30 * time.Second); len(s.Record(a.ID()).StaleLinks) != 0 {
 			t.Error("the route stays")
 		}
 	})
@@ -125,11 +126,11 @@ func TestACutOffGatewaysLinkMovesWhenTheOtherGroupReturns(t *testing.T) {
 		s.Settle()
 		s.Isolate(a, true)
 		s.Isolate(b, true)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		c.Announce(world.Name("new"))
-		pass(5 * time.Minute)
+		bubble.Pass(5 * time.Minute)
 		s.Isolate(a, false)
-		if pass(30 * time.Second); s.Network.Share("b/sibling", world.Name("new")) != 1 {
+		if bubble.Pass(30 * time.Second); s.Network.Share("b/sibling", world.Name("new")) != 1 {
 			t.Errorf("no route to the new name; the link ends at %s", s.Link("a", "b").End("b"))
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -13,7 +14,7 @@ func TestNodeWithASidecarKeepsAConnectionThatNoClusterMade(t *testing.T) {
 		const id = "5f3c2b1a-8d4e-4f60-9a7b-1c2d3e4f5a6b" // A cluster's ids are of version 8.
 		dialBehindItsBack(t, s.World, a.ID(), id)
 		s.Crash() // The node resumes, and its lists are read.
-		pass(3 * time.Minute)
+		bubble.Pass(3 * time.Minute)
 		for _, link := range s.Network.Links() {
 			if link.ID == id {
 				return

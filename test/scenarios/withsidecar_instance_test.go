@@ -9,6 +9,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -22,7 +23,7 @@ func TestExplainTrustsTheLinkOfACutOffSourceButNotItsRuledInstance(t *testing.T)
 		s.SetRules(&slimcppb.NameRule{Match: "org/ns/x", Announce: &slimcppb.GroupList{Groups: []string{"b"}}})
 		s.Settle()
 		s.Isolate(source, true)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if answer := explainRoute(t, s.World, world.Key(world.Name("x")).String(), "a"); !answer.GetWorks() {
 			t.Errorf("of running sessions: %v", answer)
 		}
@@ -42,13 +43,13 @@ func TestALinkIsDownIfItsOnlyConnectionIsNotThatOfItsCutOffSource(t *testing.T) 
 		go s.Push(late.ID(), &controllerpb.ConfigurationCommand{
 			ConnectionsToCreate: []*controllerpb.Connection{push.Connection(link, push.ServerConfig(link, nil))},
 		})
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		s.Isolate(late, true)
 		s.Isolate(a, true)
 		late.Stall(false)
-		pass(dialTime + roundTrip)
+		bubble.Pass(dialTime + roundTrip)
 		a.Kill()
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		if now, ok := s.View().Link(link.ID); ok && now.Status == fsm.LinkApplied {
 			t.Errorf("the link stands from %s, and the connections are %v", now.SourceNode, s.Network.Links())
 		}
@@ -66,7 +67,7 @@ func TestExplainWarnsOfSessionsThatPassACutOffGroup(t *testing.T) {
 		s.Settle()
 		s.Isolate(s.Network.Node("hub/n"), true)
 		s.Network.Node("c/n").Withdraw(instanceIn("c"))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		share := s.Network.Share("d/n", simulator.NewName("org", "ns", "svc", ^uint64(0), ^uint64(0)))
 		if answer := explainRoute(t, s.World, "org/ns/svc", "d"); share == 1 || answer.GetWorks() {
 			t.Errorf("a share of %v arrives, and explain says %v", share, answer)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -32,10 +33,10 @@ func TestCutOffGatewayKeepsTheLinksThatItDialled(t *testing.T) {
 		s.each(room.Join, "a/n2", "b/n")
 		s.steady(func() {
 			s.Isolate(gateway, true)
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			s.each(room.Join, "a/n3") // The channel's revision rises, and the gateway's routes stay.
 			s.SetTopology(world.Segment("all", "a~b", "a~c", "b~d"))
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			s.Isolate(gateway, false)
 		}, "a/n1", "a/n2", "a/n3", "b/n", "c/n")
 	})
@@ -56,7 +57,7 @@ func TestCutOffGatewayLosesOnlyTheLinkThatNeedsIt(t *testing.T) {
 				s.Network.Node("b/n").Announce(world.Name("private"))
 				s.Converge()
 				s.Isolate(gateway, true)
-				pass(time.Minute)
+				bubble.Pass(time.Minute)
 				change(s)
 				if s.expectGap(0, "a/n1", "a/n2", "a/n3", "c/n"); s.gateway("a", "b") == gateway || s.gateway("a", "c") != gateway {
 					t.Errorf("the links are %v", s.Network.Links())
@@ -74,14 +75,14 @@ func TestFormerGatewayLeavesNoStaleRouteWhenItsSidecarLetsGo(t *testing.T) {
 	suite.Long(t)
 	for name, end := range map[string]func(*sites, *simulator.Node){
 		"the sidecar restarts": func(s *sites, node *simulator.Node) { s.StopSidecar(node); s.StartSidecar(node) },
-		"the hold ends":        func(*sites, *simulator.Node) { pass(5 * time.Minute) },
+		"the hold ends":        func(*sites, *simulator.Node) { bubble.Pass(5 * time.Minute) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withGatewayOfThree(t, holdFor(5*time.Minute), func(t *testing.T, s *sites, gateway *simulator.Node) {
 				s.Isolate(gateway, true)
-				pass(time.Second)
+				bubble.Pass(time.Second)
 				s.Network.Node("b/n").Announce(world.Name("new"))
-				if pass(time.Minute); s.gateway("a", "b") == gateway {
+				if bubble.Pass(time.Minute); s.gateway("a", "b") == gateway {
 					t.Fatal("the link has not moved")
 				}
 				end(s, gateway)
@@ -97,7 +98,7 @@ func TestCutOffGatewayWithoutItsLinkStaysIfItLives(t *testing.T) {
 	blip := func(after time.Duration) func(*sites, *simulator.Node) {
 		return func(s *sites, gateway *simulator.Node) {
 			s.Isolate(gateway, true)
-			pass(after)
+			bubble.Pass(after)
 			s.Network.Break(s.Link("a", "b").ID)
 		}
 	}
@@ -123,7 +124,7 @@ func TestCutOffGatewayWithoutItsLinkStaysIfItLives(t *testing.T) {
 				s.add("b", c.sibling)
 				s.Settle()
 				c.fault(s, gateway)
-				if pass(30 * time.Second); departed(s.World, gateway.ID()) == c.stays {
+				if bubble.Pass(30 * time.Second); departed(s.World, gateway.ID()) == c.stays {
 					t.Fatalf("the gateway is %+v", s.Record(gateway.ID()))
 				}
 				if c.stays {
@@ -154,13 +155,13 @@ func TestRestoreKeepsTheRoutesOfASiteThatReturnsLate(t *testing.T) {
 				c.Withdraw(world.Name("ends at c/n"))
 			})
 			s.ForceRestore(saved)
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			if world.Routes(a)[world.Key(world.Name("ends at c/n")).String()+" over "+s.Link("a", "c").ID] {
 				t.Error("a route to another site waits for the late one")
 			}
 			s.Resign()
 			s.Lead()
-			if pass(20 * time.Minute); !s.routesRoom("a", "b") {
+			if bubble.Pass(20 * time.Minute); !s.routesRoom("a", "b") {
 				t.Error("the late site's member has lost its channel")
 			}
 			s.Isolate(late, false)
@@ -177,12 +178,12 @@ func TestKilledGatewayDepartsThoughItsLinkWasUnknownAtFirst(t *testing.T) {
 		s.add("b", "m")
 		s.Settle()
 		s.Isolate(far, true)
-		pass(time.Second)
+		bubble.Pass(time.Second)
 		s.KillSidecar(gateway)
 		gateway.Kill()
-		pass(10 * time.Second)
+		bubble.Pass(10 * time.Second)
 		s.Isolate(far, false)
-		if pass(time.Minute); !departed(s.World, gateway.ID()) {
+		if bubble.Pass(time.Minute); !departed(s.World, gateway.ID()) {
 			t.Errorf("the gateway is %+v", s.Record(gateway.ID()))
 		}
 	})

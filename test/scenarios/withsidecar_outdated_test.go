@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -39,10 +40,10 @@ func (s *sites) endNamesDuringCutOff(gateway *simulator.Node) {
 	s.each(room.Join, "a/n2", "b/n")
 	s.Settle()
 	s.Isolate(gateway, true)
-	pass(time.Minute)
+	bubble.Pass(time.Minute)
 	s.Network.Node("b/n").Withdraw(serviceInstance(1))
 	s.each(room.Leave, "b/n", "a/n2")
-	if pass(time.Minute); s.gateway("a", "b") != gateway {
+	if bubble.Pass(time.Minute); s.gateway("a", "b") != gateway {
 		s.t.Fatal("names that have only ended cost a link")
 	}
 }
@@ -55,7 +56,7 @@ func TestCutOffGatewayLosesTheRouteToAnEndedInstanceThatMisleads(t *testing.T) {
 				s.endNamesDuringCutOff(gateway)
 				stale := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
 				s.Network.Node(restartsAt).Announce(serviceInstance(2))
-				if pass(15 * time.Second); world.Routes(gateway)[stale] {
+				if bubble.Pass(15 * time.Second); world.Routes(gateway)[stale] {
 					t.Error("new sessions still go to the instance that has ended")
 				}
 				s.expectGap(0, "a/n1", "a/n2", "b/n", "c/n")
@@ -73,7 +74,7 @@ func TestCutOffGatewayKeepsADialledLinkToAnEndedInstance(t *testing.T) {
 		s.endNamesDuringCutOff(gateway)
 		s.steady(func() {
 			s.Network.Node("a/n2").Announce(serviceInstance(2))
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			s.Isolate(gateway, false)
 		}, "a/n1", "a/n2", "b/n")
 	})
@@ -84,10 +85,10 @@ func TestCutOffGatewayKeepsItsLinksIfTreesChangeBeforeASiblingAnswers(t *testing
 	withGatewayOfThree(t, world.Options{}, func(_ *testing.T, s *sites, gateway *simulator.Node) {
 		s.each(func(node *simulator.Node) { s.Isolate(node, true) }, "a/n3", "a/n2", "a/n1")
 		s.SetTopology(world.Segment("all", triangle...))
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		s.steady(func() {
 			s.each(func(node *simulator.Node) { s.Isolate(node, false) }, "a/n3", "a/n2")
-			pass(time.Minute)
+			bubble.Pass(time.Minute)
 			s.Isolate(gateway, false)
 		}, "a/n1", "a/n2", "a/n3", "b/n", "c/n")
 	})
@@ -101,12 +102,12 @@ func TestCutOffGatewayLosesAnOlderSurplusRouteThatARuleForbids(t *testing.T) {
 		s.each(room.Abandon, "b/n")
 		s.Settle()
 		s.Isolate(gateway, true)
-		if pass(time.Minute); !s.routesRoom("a", "b") {
+		if bubble.Pass(time.Minute); !s.routesRoom("a", "b") {
 			t.Fatal("there is no surplus route before the rule")
 		}
 		surplus := world.Key(room[0]).String() + " over " + s.Link("a", "b").ID
 		s.SetRules(&slimcppb.NameRule{Match: "org/channel/*", Announce: &slimcppb.GroupList{Groups: []string{"a", "c"}}})
-		if pass(15 * time.Second); world.Routes(gateway)[surplus] || s.gateway("a", "c") != gateway {
+		if bubble.Pass(15 * time.Second); world.Routes(gateway)[surplus] || s.gateway("a", "c") != gateway {
 			t.Errorf("the links are %v", s.Network.Links())
 		}
 		s.Isolate(gateway, false)
@@ -123,9 +124,9 @@ func TestCutOffGatewayLosesABrokenLinkWithoutRoutes(t *testing.T) {
 		}
 		s.Settle()
 		s.Isolate(gateway, true)
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		s.Network.Break(s.Link("a", "b").ID)
-		if pass(time.Minute); s.gateway("a", "b") == gateway || s.gateway("a", "c") != gateway {
+		if bubble.Pass(time.Minute); s.gateway("a", "b") == gateway || s.gateway("a", "c") != gateway {
 			t.Errorf("the links are %v", s.Network.Links())
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -28,10 +29,10 @@ func TestStormInTheClusterCostsNodesWithSidecarsNothing(t *testing.T) {
 						switch kind {
 						case 0:
 							s.Replica().Stall(false)
-							s.Outage(func() { pass(some()) })
+							s.Outage(func() { bubble.Pass(some()) })
 						case 1:
 							s.Resign()
-							pass(some())
+							bubble.Pass(some())
 							s.Lead()
 						case 2:
 							s.Replica().Stall(random.IntN(2) == 0)
@@ -40,11 +41,11 @@ func TestStormInTheClusterCostsNodesWithSidecarsNothing(t *testing.T) {
 						default:
 							s.CloseStream(s.Network.Node(id))
 						}
-						pass(some())
+						bubble.Pass(some())
 					}
 					s.Replica().Stall(false)
 					s.Taps.Set(slowNode("", 0))
-					pass(20 * time.Second)
+					bubble.Pass(20 * time.Second)
 				}, ids...)
 			})
 		})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // open opens a directory until the test ends. judged counts the verdicts.
@@ -28,18 +29,11 @@ func open(t *testing.T, path string) (dir *Dir, judged *int, err error) {
 func filled(t *testing.T, path string, entries uint64) (*Dir, *int) {
 	t.Helper()
 	dir, judged, err := open(t, path)
-	must(t, err)
+	must.Succeed(t, err)
 	for index := range entries {
-		must(t, errors.Join(dir.Log.Stable.SetUint64(keyCurrentTerm, 1), dir.Log.Logs.StoreLog(&raft.Log{Index: index + 1, Term: 1})))
+		must.Succeed(t, errors.Join(dir.Log.Stable.SetUint64(keyCurrentTerm, 1), dir.Log.Logs.StoreLog(&raft.Log{Index: index + 1, Term: 1})))
 	}
 	return dir, judged
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // The first reason of a verdict counts, a fence says more than a state that differs, and a
@@ -69,7 +63,7 @@ func TestVerdictsStay(t *testing.T) {
 		if *judged != c.judged {
 			t.Errorf("%s: %d verdicts were announced", name, *judged)
 		}
-		must(t, dir.Close())
+		must.Succeed(t, dir.Close())
 		again, _ := filled(t, path, 0)
 		for when, d := range map[string]*Dir{"before": dir, "after": again} {
 			if d.FenceReason() != c.fenced || d.CorruptionReason() != c.corruption {
@@ -96,7 +90,7 @@ func TestAVerdictIsShownWhenItIsKept(t *testing.T) {
 func TestAnEmptyMarkerCounts(t *testing.T) {
 	for _, name := range []string{fencedFile, distrustedFile} {
 		path := t.TempDir()
-		must(t, os.WriteFile(filepath.Join(path, name), nil, 0o600))
+		must.Succeed(t, os.WriteFile(filepath.Join(path, name), nil, 0o600))
 		if dir, _ := filled(t, path, 0); dir.CorruptionReason() == "" {
 			t.Errorf("%s says nothing", name)
 		}
@@ -106,12 +100,12 @@ func TestAnEmptyMarkerCounts(t *testing.T) {
 func TestAnIdentityKeepsItsCluster(t *testing.T) {
 	path := t.TempDir()
 	dir, _ := filled(t, path, 1)
-	must(t, dir.SetJoiningClusterID("x"))
+	must.Succeed(t, dir.SetJoiningClusterID("x"))
 	if err := dir.AdoptClusterID("y"); !errors.Is(err, errs.ErrWrongCluster) || dir.OwnOrJoiningClusterID() != "x" || dir.ClusterID() != "" {
 		t.Errorf("another state while it joins: %v, cluster %q", err, dir.OwnOrJoiningClusterID())
 	}
-	must(t, dir.AdoptClusterID("x"))
-	must(t, dir.Close())
+	must.Succeed(t, dir.AdoptClusterID("x"))
+	must.Succeed(t, dir.Close())
 	again, _ := filled(t, path, 0)
 	if again.ReplicaID() != dir.ReplicaID() || again.BootCount() != 2 || again.ClusterID() != "x" || again.JoiningClusterID() != "" {
 		t.Errorf("after a restart: %+v", again.get())
@@ -126,20 +120,20 @@ func TestCommittedEntriesAreGivenUpOnlyByARecovery(t *testing.T) {
 	path := t.TempDir()
 	dir, _ := filled(t, path, 5)
 	dir.RecordApplied(4, 1)
-	must(t, dir.ProtectCommitted(dir.Log.Logs).DeleteRange(5, 5))
+	must.Succeed(t, dir.ProtectCommitted(dir.Log.Logs).DeleteRange(5, 5))
 	if err := dir.ProtectCommitted(dir.Log.Logs).DeleteRange(4, 4); !errors.Is(err, ErrDropsCommitted) || dir.FenceReason() == "" {
 		t.Errorf("cutting off a committed entry: %v, fenced %q", err, dir.FenceReason())
 	}
 	if _, err := LockStopped(path); !errors.Is(err, raftlog.ErrOpen) {
 		t.Errorf("taken while it is open: %v", err)
 	}
-	must(t, errors.Join(dir.Log.Logs.DeleteRange(4, 4), dir.Close()))
+	must.Succeed(t, errors.Join(dir.Log.Logs.DeleteRange(4, 4), dir.Close()))
 	if _, _, err := open(t, path); !errors.Is(err, raftlog.ErrFailed) {
 		t.Errorf("a log that has lost it: %v", err)
 	}
 	stopped, err := LockStopped(path)
-	must(t, err)
-	must(t, errors.Join(recoverAt(stopped, 3), stopped.Release()))
+	must.Succeed(t, err)
+	must.Succeed(t, errors.Join(recoverAt(stopped, 3), stopped.Release()))
 	if again, _ := filled(t, path, 0); again.StartIndex != 3 || again.LastCommitted().Index != 3 || again.FenceReason() != "" {
 		t.Errorf("accepted: the log ends at %d, committed is %d, fenced %q", again.StartIndex, again.LastCommitted().Index, again.FenceReason())
 	}
@@ -151,9 +145,9 @@ func TestMemoryLeavesNoFile(t *testing.T) {
 	dir, _ := filled(t, "", 1)
 	dir.MarkCorrupt("1")
 	dir.Fence("2")
-	must(t, errors.Join(dir.AdoptClusterID("x"), dir.RecordRemoval("3"), dir.BeginRestore(1, 1), dir.TrialWrite()))
+	must.Succeed(t, errors.Join(dir.AdoptClusterID("x"), dir.RecordRemoval("3"), dir.BeginRestore(1, 1), dir.TrialWrite()))
 	_, err := dir.NewStagedFile()
-	must(t, err)
+	must.Succeed(t, err)
 	if entries, err := os.ReadDir("."); err != nil || len(entries) > 0 {
 		t.Errorf("files: %v, %v", entries, err)
 	}
@@ -163,7 +157,7 @@ func TestMemoryLeavesNoFile(t *testing.T) {
 func TestAnUnreadableMarkerStopsTheStart(t *testing.T) {
 	for _, name := range []string{fencedFile, distrustedFile} {
 		path := t.TempDir()
-		must(t, os.Mkdir(filepath.Join(path, name), 0o700))
+		must.Succeed(t, os.Mkdir(filepath.Join(path, name), 0o700))
 		if _, _, err := open(t, path); !errors.Is(err, raftlog.ErrOpen) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -177,8 +171,8 @@ func TestAnIdentityChangesOnlyOnTheDisk(t *testing.T) {
 	if err := identity.AdoptClusterID("x"); !errors.Is(err, raftlog.ErrFailed) || identity.ClusterID() != "" {
 		t.Errorf("without a disk: %v, cluster %q", err, identity.ClusterID())
 	}
-	must(t, os.Mkdir(path, 0o700))
-	must(t, identity.AdoptClusterID("x"))
+	must.Succeed(t, os.Mkdir(path, 0o700))
+	must.Succeed(t, identity.AdoptClusterID("x"))
 	if again, err := loadIdentity(dirPath(path)); err != nil || again.ClusterID() != "x" {
 		t.Errorf("the next try is not on the disk: %v", err)
 	}
@@ -187,10 +181,10 @@ func TestAnIdentityChangesOnlyOnTheDisk(t *testing.T) {
 func TestARecoveryMendsTheCommittedIndex(t *testing.T) {
 	path := t.TempDir()
 	dir, _ := filled(t, path, 3)
-	must(t, errors.Join(dir.Close(), os.WriteFile(filepath.Join(path, committedFile), []byte("damaged"), 0o600)))
+	must.Succeed(t, errors.Join(dir.Close(), os.WriteFile(filepath.Join(path, committedFile), []byte("damaged"), 0o600)))
 	stopped, err := LockStopped(path)
-	must(t, err)
-	must(t, errors.Join(recoverAt(stopped, 3), stopped.Release()))
+	must.Succeed(t, err)
+	must.Succeed(t, errors.Join(recoverAt(stopped, 3), stopped.Release()))
 	if again, _ := filled(t, path, 0); again.LastCommitted().Index != 3 {
 		t.Errorf("committed is %d", again.LastCommitted().Index)
 	}

@@ -11,13 +11,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // withoutDirSync runs a function that can change a directory but not sync it, since it may not read it.
 func withoutDirSync(t *testing.T, dir string, run func()) {
 	t.Helper()
-	must(t, errors.Join(os.Chmod(filepath.Dir(dir), 0o711), os.Chmod(dir, 0o333)))
-	defer func() { must(t, os.Chmod(dir, 0o700)) }()
+	must.Succeed(t, errors.Join(os.Chmod(filepath.Dir(dir), 0o711), os.Chmod(dir, 0o333)))
+	defer func() { must.Succeed(t, os.Chmod(dir, 0o700)) }()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -49,12 +50,12 @@ func TestASnapshotThatDoesNotFitOnTheDiskIsRemoved(t *testing.T) {
 	dir := withSnapshots(t)
 	_, transport := raft.NewInmemTransport("a")
 	sink, err := dir.Snapshots.Create(raft.SnapshotVersionMax, 3, 1, raft.Configuration{}, 1, transport)
-	must(t, err)
+	must.Succeed(t, err)
 	var limit syscall.Rlimit
-	must(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit))
-	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 1 << 20, Max: limit.Max}))
+	must.Succeed(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit))
+	must.Succeed(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 1 << 20, Max: limit.Max}))
 	_, err = sink.Write(make([]byte, 2<<20))
-	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
+	must.Succeed(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
 	_ = sink.Cancel()
 	if left, _ := os.ReadDir(string(dir.snapshots.folders)); err == nil || len(left) > 0 {
 		t.Errorf("the write ends with %v, and leaves %v", err, left)
@@ -67,9 +68,9 @@ func TestASnapshotThatCanNeitherBeFinishedNorRemovedStopsTheReplica(t *testing.T
 	dir.snapshots.fail = func(err error) { failure = err }
 	_, transport := raft.NewInmemTransport("a")
 	sink, err := dir.Snapshots.Create(raft.SnapshotVersionMax, 3, 1, raft.Configuration{}, 1, transport)
-	must(t, err)
+	must.Succeed(t, err)
 	folders := dir.snapshots.folders
-	must(t, errors.Join(os.RemoveAll(string(folders)), os.WriteFile(string(folders), nil, 0o600)))
+	must.Succeed(t, errors.Join(os.RemoveAll(string(folders)), os.WriteFile(string(folders), nil, 0o600)))
 	if err := sink.Close(); err == nil || !errors.Is(failure, raftlog.ErrFailed) {
 		t.Errorf("it ends with %v, and the replica stops with %v", err, failure)
 	}

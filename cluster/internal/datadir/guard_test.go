@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func TestAnEntryThatContradictsACommittedOneIsNotStored(t *testing.T) {
@@ -28,7 +29,7 @@ func TestOnlyEntriesThatASnapshotCoversMayBeMissing(t *testing.T) {
 	dir := withSnapshots(t, 2)
 	dir.RecordApplied(5, 1)
 	logs := dir.ProtectCommitted(dir.Log.Logs)
-	must(t, errors.Join(logs.DeleteRange(1, 2), dir.Log.Logs.DeleteRange(3, 3)))
+	must.Succeed(t, errors.Join(logs.DeleteRange(1, 2), dir.Log.Logs.DeleteRange(3, 3)))
 	for index, want := range map[uint64]error{2: raft.ErrLogNotFound, 3: raftlog.ErrFailed, 4: nil, 6: raft.ErrLogNotFound} {
 		if err := logs.GetLog(index, &raft.Log{}); !errors.Is(err, want) {
 			t.Errorf("entry %d: %v, want %v", index, err, want)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // writeSnapshot writes a snapshot with the given content.
@@ -42,24 +44,24 @@ func TestAnInterruptedRecoveryTakesEffectWhollyOrNotAtAll(t *testing.T) {
 			path, crashed := t.TempDir(), filepath.Join(t.TempDir(), "crashed")
 			dir, _ := filled(t, path, 5)
 			dir.Fence("a reason")
-			must(t, errors.Join(writeSnapshot(dir.Snapshots, Position{Index: 3, Term: 1}, "old"), dir.Close()))
+			must.Succeed(t, errors.Join(writeSnapshot(dir.Snapshots, Position{Index: 3, Term: 1}, "old"), dir.Close()))
 			moveToTheFuture(t, dir.snapshots.folders)
 			stopped, err := LockStopped(path)
-			must(t, err)
-			must(t, stopped.Rewrite(3, hclog.NewNullLogger(), func(logs raft.LogStore, _ raft.StableStore, snapshots raft.SnapshotStore) error {
+			must.Succeed(t, err)
+			must.Succeed(t, stopped.Rewrite(3, hclog.NewNullLogger(), func(logs raft.LogStore, _ raft.StableStore, snapshots raft.SnapshotStore) error {
 				if c.hasSnapshot {
-					must(t, errors.Join(writeSnapshot(snapshots, Position{Index: 3, Term: 1}, "recovered"), logs.DeleteRange(1, 3)))
+					must.Succeed(t, errors.Join(writeSnapshot(snapshots, Position{Index: 3, Term: 1}, "recovered"), logs.DeleteRange(1, 3)))
 				}
 				if c.olderVersionRuns {
-					must(t, logs.StoreLog(&raft.Log{Index: 6, Term: 1}))
+					must.Succeed(t, logs.StoreLog(&raft.Log{Index: 6, Term: 1}))
 				}
 				return os.CopyFS(crashed, os.DirFS(path))
 			}))
-			must(t, stopped.Release())
+			must.Succeed(t, stopped.Release())
 
 			again, _ := filled(t, crashed, 0)
 			snapshots, err := again.Snapshots.List()
-			must(t, err)
+			must.Succeed(t, err)
 			_, hasEntry := again.TermAt(1)
 			isRecovered := snapshots[0].Size == int64(len("recovered"))
 			if isRecovered != c.recovered || hasEntry == c.recovered || (again.FenceReason() == "") != c.recovered || again.root.exists(recoveryFile) {
@@ -73,21 +75,21 @@ func TestAnInterruptedRecoveryTakesEffectWhollyOrNotAtAll(t *testing.T) {
 func moveToTheFuture(t *testing.T, folders snapshotFolders) {
 	t.Helper()
 	names, err := folders.names()
-	must(t, err)
+	must.Succeed(t, err)
 	old, id := names[0].id, "1-3-9999999999999"
 	meta, err := os.ReadFile(folders.path(old, metaFile))
-	must(t, err)
-	must(t, os.WriteFile(folders.path(old, metaFile), bytes.Replace(meta, []byte(old), []byte(id), 1), 0o600))
-	must(t, os.Rename(folders.path(old), folders.path(id)))
+	must.Succeed(t, err)
+	must.Succeed(t, os.WriteFile(folders.path(old, metaFile), bytes.Replace(meta, []byte(old), []byte(id), 1), 0o600))
+	must.Succeed(t, os.Rename(folders.path(old), folders.path(id)))
 }
 
 func TestEachRecoveryHasItsOwnCopy(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "data")
 	dir, _ := filled(t, path, 1)
-	must(t, errors.Join(dir.Close(), os.MkdirAll(path+".before-recovery.tmp/left/by/a/crash", 0o700)))
+	must.Succeed(t, errors.Join(dir.Close(), os.MkdirAll(path+".before-recovery.tmp/left/by/a/crash", 0o700)))
 	stopped, err := LockStopped(path)
-	must(t, err)
-	defer func() { must(t, stopped.Release()) }()
+	must.Succeed(t, err)
+	defer func() { must.Succeed(t, stopped.Release()) }()
 	for _, want := range []string{path + ".copy", path + ".copy-2"} {
 		if got, err := stopped.Copy(path + ".copy"); err != nil || got != want || !dirPath(got).exists(identityFile) || dirPath(got).exists("left") {
 			t.Errorf("the copy is %s, want %s: %v", got, want, err)
@@ -98,7 +100,7 @@ func TestEachRecoveryHasItsOwnCopy(t *testing.T) {
 // An older version has ignored the record of an interrupted recovery, has taken changes, and has recovered again.
 func TestALaterRecoveryOfAnOlderVersionStays(t *testing.T) {
 	dir := withSnapshots(t, 5, 9)
-	must(t, errors.Join(dir.root.writeChecked(recoveryFile, pendingRecovery{Index: 5, LogEnd: 5}), dir.Log.Logs.DeleteRange(1, 5), dir.Close()))
+	must.Succeed(t, errors.Join(dir.root.writeChecked(recoveryFile, pendingRecovery{Index: 5, LogEnd: 5}), dir.Log.Logs.DeleteRange(1, 5), dir.Close()))
 	if again, _ := filled(t, string(dir.root), 0); again.NewestSnapshot().Index != 9 {
 		t.Errorf("the newest snapshot is at %v", again.NewestSnapshot())
 	}
@@ -107,10 +109,10 @@ func TestALaterRecoveryOfAnOlderVersionStays(t *testing.T) {
 // The stored term is damaged: it is below that of the snapshot.
 func TestARecoveryIsFinishedAfterItHasDeletedTheLog(t *testing.T) {
 	dir := withSnapshots(t)
-	must(t, writeSnapshot(dir.Snapshots, Position{Index: 5, Term: 2}, "recovered"))
+	must.Succeed(t, writeSnapshot(dir.Snapshots, Position{Index: 5, Term: 2}, "recovered"))
 	dir.Fence("a reason")
-	must(t, errors.Join(dir.root.writeChecked(recoveryFile, pendingRecovery{Index: 5, LogEnd: 5}), dir.Log.Logs.DeleteRange(1, 5)))
-	must(t, dir.Close())
+	must.Succeed(t, errors.Join(dir.root.writeChecked(recoveryFile, pendingRecovery{Index: 5, LogEnd: 5}), dir.Log.Logs.DeleteRange(1, 5)))
+	must.Succeed(t, dir.Close())
 	if again, _ := filled(t, string(dir.root), 0); again.FenceReason() != "" {
 		t.Error("it is still fenced")
 	}

@@ -6,13 +6,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // listed returns the ids of the snapshots that Raft sees, with the newest first.
 func listed(t *testing.T, dir *Dir) (ids []string) {
 	t.Helper()
 	snapshots, err := dir.Snapshots.List()
-	must(t, err)
+	must.Succeed(t, err)
 	for _, snapshot := range snapshots {
 		ids = append(ids, snapshot.ID)
 	}
@@ -24,7 +26,7 @@ func withSnapshots(t *testing.T, indexes ...uint64) *Dir {
 	t.Helper()
 	dir, _ := filled(t, t.TempDir(), 5)
 	for _, index := range indexes {
-		must(t, writeSnapshot(dir.Snapshots, Position{Index: index, Term: 1}, "state"))
+		must.Succeed(t, writeSnapshot(dir.Snapshots, Position{Index: index, Term: 1}, "state"))
 	}
 	return dir
 }
@@ -33,7 +35,7 @@ func withSnapshots(t *testing.T, indexes ...uint64) *Dir {
 func TestASnapshotWithTheFilesOfAnotherIsNotSent(t *testing.T) {
 	dir := withSnapshots(t, 2, 4)
 	ids, folders := listed(t, dir), dir.snapshots.folders
-	must(t, errors.Join(os.RemoveAll(folders.path(ids[0])), os.CopyFS(folders.path(ids[0]), os.DirFS(folders.path(ids[1])))))
+	must.Succeed(t, errors.Join(os.RemoveAll(folders.path(ids[0])), os.CopyFS(folders.path(ids[0]), os.DirFS(folders.path(ids[1])))))
 	if _, _, err := dir.Snapshots.Open(ids[0]); !errors.Is(err, errDamaged) || dir.SnapshotDamage() == nil {
 		t.Errorf("it opens with %v", err)
 	}
@@ -43,7 +45,7 @@ func TestASnapshotWithTheFilesOfAnotherIsNotSent(t *testing.T) {
 func TestAnOlderSnapshotStandsInOnlyIfTheLogGoesOnFromIt(t *testing.T) {
 	for newest, want := range map[uint64]int{5: 1, 6: 0} {
 		dir := withSnapshots(t, 2, newest)
-		must(t, errors.Join(os.RemoveAll(dir.snapshots.folders.path(listed(t, dir)[0])), dir.Repair()))
+		must.Succeed(t, errors.Join(os.RemoveAll(dir.snapshots.folders.path(listed(t, dir)[0])), dir.Repair()))
 		if left := listed(t, dir); len(left) != want {
 			t.Errorf("without the snapshot at index %d, Raft sees %v", newest, left)
 		}
@@ -64,8 +66,8 @@ func TestALogMustFitItsNewestSnapshot(t *testing.T) {
 	} {
 		dir := withSnapshots(t)
 		dir.RecordApplied(c.committed, 1)
-		must(t, errors.Join(dir.Log.Stable.SetUint64(keyCurrentTerm, 2), writeSnapshot(dir.Snapshots, c.snapshot, "state")))
-		must(t, errors.Join(dir.Log.Logs.DeleteRange(0, c.deletedEntries), dir.Close()))
+		must.Succeed(t, errors.Join(dir.Log.Stable.SetUint64(keyCurrentTerm, 2), writeSnapshot(dir.Snapshots, c.snapshot, "state")))
+		must.Succeed(t, errors.Join(dir.Log.Logs.DeleteRange(0, c.deletedEntries), dir.Close()))
 		if _, _, err := open(t, string(dir.root)); (err != nil) != (c.refusal != "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 			t.Errorf("%s: the start ends with %v", name, err)
 		}
@@ -74,7 +76,7 @@ func TestALogMustFitItsNewestSnapshot(t *testing.T) {
 
 func TestADamagedOlderSnapshotMakesNoNewOneDue(t *testing.T) {
 	dir := withSnapshots(t, 2, 4)
-	must(t, errors.Join(os.Remove(dir.snapshots.folders.path(listed(t, dir)[1], stateFile)), dir.Close()))
+	must.Succeed(t, errors.Join(os.Remove(dir.snapshots.folders.path(listed(t, dir)[1], stateFile)), dir.Close()))
 	if again, _ := filled(t, string(dir.root), 0); again.SnapshotDamage() != nil || len(listed(t, again)) != 1 {
 		t.Errorf("Raft sees %v, and the damage is %v", listed(t, again), again.SnapshotDamage())
 	}
@@ -88,7 +90,7 @@ func TestMetadataWithoutAChecksumIsCheckedAsFarAsPossible(t *testing.T) {
 	} {
 		dir := withSnapshots(t, 9)
 		folders, id := dir.snapshots.folders, listed(t, dir)[0]
-		must(t, errors.Join(dir.Close(), os.Remove(folders.path(id, metaSumFile))))
+		must.Succeed(t, errors.Join(dir.Close(), os.Remove(folders.path(id, metaSumFile))))
 		replaceIn(t, folders.path(id, metaFile), old, changed)
 		if _, _, err := open(t, string(dir.root)); !errors.Is(err, errDamaged) {
 			t.Errorf("with %s the start ends with %v", changed, err)
@@ -100,7 +102,7 @@ func TestMembersThatChangeWhileTheReplicaRunsAreNoticedWithoutAChecksum(t *testi
 	dir := withSnapshots(t, 4)
 	folders, id := dir.snapshots.folders, listed(t, dir)[0]
 	replaceIn(t, folders.path(id, metaFile), `"ID":"a"`, `"ID":"b"`)
-	must(t, errors.Join(os.Remove(folders.path(id, metaSumFile)), dir.Repair()))
+	must.Succeed(t, errors.Join(os.Remove(folders.path(id, metaSumFile)), dir.Repair()))
 	if dir.SnapshotDamage() == nil {
 		t.Error("no new snapshot is due")
 	}
@@ -110,14 +112,14 @@ func TestASnapshotWithoutAValidStateIsDeletedOnlyIfItIsNew(t *testing.T) {
 	for _, isNew := range []bool{true, false} {
 		dir := withSnapshots(t, 2, 4)
 		if !isNew {
-			must(t, dir.Close())
+			must.Succeed(t, dir.Close())
 			dir, _ = filled(t, string(dir.root), 0)
 		}
 		ids := listed(t, dir)
 		_, state, err := dir.Snapshots.Open(ids[0])
-		must(t, err)
+		must.Succeed(t, err)
 		RejectSnapshot(state, errors.New("no valid state"))
-		must(t, state.Close())
+		must.Succeed(t, state.Close())
 		stays := dirPath(dir.snapshots.folders).exists(ids[0])
 		if !slices.Equal(listed(t, dir), ids[1:]) || stays == isNew || (dir.NewestSnapshot().Index == 2) != isNew {
 			t.Errorf("new: %t; Raft sees %v, the folder stays: %t, the newest is %v", isNew, listed(t, dir), stays, dir.NewestSnapshot())

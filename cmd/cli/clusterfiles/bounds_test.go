@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -50,9 +51,9 @@ func TestPipeWithoutAWriterHoldsUpNoCommand(t *testing.T) {
 			t.Parallel()
 			root := t.TempDir()
 			_, err := Generate(t.Context(), root, Request{Hosts: []string{"cp-1"}})
-			check(t, err)
-			check(t, os.Remove(root+"/"+name))
-			check(t, syscall.Mkfifo(root+"/"+name, 0o600))
+			must.Succeed(t, err)
+			must.Succeed(t, os.Remove(root+"/"+name))
+			must.Succeed(t, syscall.Mkfifo(root+"/"+name, 0o600))
 			_, err = Generate(t.Context(), root, Request{})
 			wantTexts(t, fmt.Sprint(err), name, "no regular file")
 			if strings.HasSuffix(name, InvitationsFile) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -32,7 +33,7 @@ func TestFilesAsToolsLeaveThemAreNoEdits(t *testing.T) {
 			t.Chdir(t.TempDir())
 			generate(t, Request{Hosts: three.Hosts, Readers: []string{"bob"}})
 			for file, text := range contents(t) {
-				check(t, write(file, []byte(alter(text))))
+				must.Succeed(t, write(file, []byte(alter(text))))
 			}
 			if result := generate(t, Request{}); len(result.Written)+len(result.Warnings) > 0 {
 				t.Errorf("a run without a request: %+v", result)
@@ -48,26 +49,26 @@ func TestFilesAsToolsLeaveThemAreNoEdits(t *testing.T) {
 
 func TestAnotherKeyUnderTheSameNameOverwritesNothing(t *testing.T) {
 	withOperators(t)
-	check(t, write("key-1", keyFile("", make([]byte, encryptionKeyBytes)).content))
+	must.Succeed(t, write("key-1", keyFile("", make([]byte, encryptionKeyBytes)).content))
 	wantRefusal(t, Request{}, "key-1 is another key than replicas/cp-1/key-1")
 }
 
 func TestRenewalOfNothingFails(t *testing.T) {
 	t.Chdir(t.TempDir())
 	generate(t, Request{Hosts: three.Hosts[:1]})
-	check(t, write("replicas/cp-1/server.pem", []byte("mine")))
-	check(t, write("replicas/cp-1/cluster.key", []byte("mine")))
+	must.Succeed(t, write("replicas/cp-1/server.pem", []byte("mine")))
+	must.Succeed(t, write("replicas/cp-1/cluster.key", []byte("mine")))
 	if result := generate(t, Request{Renew: true}); result.IssuedCerts != 1 || result.KeptCerts != 2 {
 		t.Errorf("%+v", result)
 	}
-	check(t, write("operators/admin/operator.pem", []byte("mine")))
+	must.Succeed(t, write("operators/admin/operator.pem", []byte("mine")))
 	wantRefusal(t, Request{Renew: true}, "can renew nothing")
 }
 
 // openAll gives a folder and all below it the modes of a copy.
 func openAll(t *testing.T, folder string, mode fs.FileMode) {
 	t.Helper()
-	check(t, fs.WalkDir(os.DirFS("."), folder, func(name string, entry fs.DirEntry, _ error) error {
+	must.Succeed(t, fs.WalkDir(os.DirFS("."), folder, func(name string, entry fs.DirEntry, _ error) error {
 		if entry.IsDir() {
 			return os.Chmod(name, mode)
 		}
@@ -88,7 +89,7 @@ func TestModesOfRenewedKeys(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withOperators(t)
 			openAll(t, ".", test.folders)
-			check(t, os.Chmod(".", test.root))
+			must.Succeed(t, os.Chmod(".", test.root))
 			result := generate(t, Request{Renew: true})
 			for file, want := range map[string]fs.FileMode{
 				"replicas/cp-2/server.key": test.key, "operators/admin/operator.key": test.key, "replicas/cp-2/server.pem": test.folders &^ 0o111,
@@ -108,24 +109,24 @@ func TestModesOfRenewedKeys(t *testing.T) {
 func TestProposedKeyThatAGroupCanReadGetsAWarning(t *testing.T) {
 	withOperators(t)
 	const proposed = "replicas/cp-1/server.key.new"
-	check(t, write(proposed, []byte("PRIVATE KEY")))
+	must.Succeed(t, write(proposed, []byte("PRIVATE KEY")))
 	for name, mode := range map[string]fs.FileMode{".": 0o750, "replicas": 0o750, "replicas/cp-1": 0o750, proposed: 0o640} {
-		check(t, os.Chmod(name, mode))
+		must.Succeed(t, os.Chmod(name, mode))
 	}
 	wantTexts(t, warningsOf(generate(t, Request{})), "other users can read "+proposed)
 }
 
 func TestGitTakesNoKey(t *testing.T) {
 	t.Chdir(t.TempDir())
-	check(t, write(".gitignore", []byte("mine")))
+	must.Succeed(t, write(".gitignore", []byte("mine")))
 	generate(t, Request{Hosts: three.Hosts, Readers: []string{"bob"}})
 	for _, name := range []string{"key-1.retired", "hub.invitation", "state.snapshot", "mine"} {
-		check(t, write(name, []byte("PRIVATE KEY")))
+		must.Succeed(t, write(name, []byte("PRIVATE KEY")))
 	}
 	git := exec.CommandContext(t.Context(), "sh", "-c", "git init -q && git add . && git ls-files")
 	git.Env = []string{"PATH=" + os.Getenv("PATH")}
 	listed, err := git.Output()
-	check(t, err)
+	must.Succeed(t, err)
 	all, staged := contents(t), strings.Fields(string(listed))
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		secret := strings.Contains(all[name], "PRIVATE KEY") || path.Base(name) == "key-1"
@@ -138,7 +139,7 @@ func TestGitTakesNoKey(t *testing.T) {
 // Whoever keeps an older directory in git on purpose would lose each new key without a word.
 func TestExistingDirectoryGetsNoIgnoreFile(t *testing.T) {
 	withOperators(t)
-	check(t, os.Remove(".gitignore"))
+	must.Succeed(t, os.Remove(".gitignore"))
 	if written := generate(t, Request{Renew: true}).Written; slices.Contains(written, ".gitignore") {
 		t.Errorf("it wrote %q", written)
 	}

@@ -16,22 +16,16 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 var three = Request{Hosts: []string{"cp-1.example.org", "cp-2.example.org", "cp-3.example.org"}}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // generate runs in the working directory.
 func generate(t *testing.T, request Request) Result {
 	t.Helper()
 	result, err := Generate(t.Context(), ".", request)
-	check(t, err)
+	must.Succeed(t, err)
 	return result
 }
 
@@ -65,7 +59,7 @@ func warningsOf(result Result) string { return strings.Join(result.Warnings, "\n
 func contents(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	check(t, fs.WalkDir(os.DirFS("."), ".", func(name string, entry fs.DirEntry, err error) error {
+	must.Succeed(t, fs.WalkDir(os.DirFS("."), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
 		}
@@ -80,7 +74,7 @@ func settingsOf(t *testing.T, folder string) *config.Config {
 	t.Helper()
 	text := strings.ReplaceAll(contents(t)[folder+"/slim-cp.yaml"], "/etc/slim-cp", folder)
 	settings, err := config.Parse(folder, []byte(text))
-	check(t, err)
+	must.Succeed(t, err)
 	if len(settings.Warnings) > 0 {
 		t.Error(settings.Warnings)
 	}
@@ -91,11 +85,11 @@ func settingsOf(t *testing.T, folder string) *config.Config {
 func verify(t *testing.T, stem, caFile, host string) error {
 	t.Helper()
 	_, err := tls.LoadX509KeyPair(stem+".pem", stem+".key")
-	check(t, err)
+	must.Succeed(t, err)
 	chain, err := input.ReadCertificates(t.Context(), stem+".pem")
-	check(t, err)
+	must.Succeed(t, err)
 	roots, err := input.ReadCertificates(t.Context(), caFile)
-	check(t, err)
+	must.Succeed(t, err)
 	_, err = chain[0].Verify(x509.VerifyOptions{Roots: input.Pool(roots), Intermediates: input.Pool(chain), DNSName: host})
 	return err
 }
@@ -113,9 +107,9 @@ func TestEachKindOfHost(t *testing.T) {
 		if section.Name != name || section.BootstrapExpect != len(names) || section.Join[i] != section.Advertise {
 			t.Errorf("%s has %+v", name, section)
 		}
-		check(t, verify(t, folder+"/server", "operators/admin/ca.pem", replica.Host))
-		check(t, verify(t, folder+"/cluster", folder+"/cluster-ca.pem", replica.Host))
-		check(t, verify(t, folder+"/cluster", folder+"/cluster-ca.pem", name))
+		must.Succeed(t, verify(t, folder+"/server", "operators/admin/ca.pem", replica.Host))
+		must.Succeed(t, verify(t, folder+"/cluster", folder+"/cluster-ca.pem", replica.Host))
+		must.Succeed(t, verify(t, folder+"/cluster", folder+"/cluster-ca.pem", name))
 	}
 	for name := range contents(t) {
 		if info, err := os.Stat(name); err != nil || info.Mode() != 0o600 {
@@ -202,7 +196,7 @@ func TestEditsStay(t *testing.T) {
 	generate(t, three)
 	edited := []string{"fleet.yaml", "replicas/cp-1/slim-cp.yaml", "replicas/cp-2/server.pem", "operators/admin/ca.pem"}
 	for _, name := range edited {
-		check(t, write(name, []byte("mine")))
+		must.Succeed(t, write(name, []byte("mine")))
 	}
 	before := contents(t)
 	for range 2 {
@@ -224,7 +218,7 @@ func TestLostSourcesAreNotMadeAgain(t *testing.T) {
 			t.Chdir(t.TempDir())
 			generate(t, three)
 			for name := range strings.FieldsSeq(lost) {
-				check(t, lose(name))
+				must.Succeed(t, lose(name))
 			}
 			before := contents(t)
 			_, err := Generate(t.Context(), ".", Request{Renew: true})
@@ -241,9 +235,9 @@ func TestInterruptedRenewalIsMended(t *testing.T) {
 	const stem = "replicas/cp-2/server"
 	old := contents(t)[stem+".pem"]
 	generate(t, Request{Renew: true})
-	check(t, write(stem+".pem", []byte(old)))
+	must.Succeed(t, write(stem+".pem", []byte(old)))
 	generate(t, Request{})
-	check(t, verify(t, stem, CAFile, "cp-2.example.org"))
+	must.Succeed(t, verify(t, stem, CAFile, "cp-2.example.org"))
 }
 
 func TestOwnIntermediateCA(t *testing.T) {
@@ -252,16 +246,16 @@ func TestOwnIntermediateCA(t *testing.T) {
 		return &x509.Certificate{Subject: pkix.Name{CommonName: name}, IsCA: true, NotAfter: time.Now().Add(caLife)}
 	}
 	root, rootKey, err := newCertificate(template("root"), nil, nil)
-	check(t, err)
+	must.Succeed(t, err)
 	pair, err := tls.X509KeyPair(encodePEM(root), rootKey)
-	check(t, err)
+	must.Succeed(t, err)
 	own, key, err := newCertificate(template("own"), root, pair.PrivateKey)
-	check(t, err)
-	check(t, write("root.pem", encodePEM(root)))
-	check(t, write("ca.pem", append(encodePEM(root, own), key...)))
-	check(t, write("ca.key", key))
+	must.Succeed(t, err)
+	must.Succeed(t, write("root.pem", encodePEM(root)))
+	must.Succeed(t, write("ca.pem", append(encodePEM(root, own), key...)))
+	must.Succeed(t, write("ca.key", key))
 	generate(t, three)
-	check(t, verify(t, "replicas/cp-1/server", "root.pem", "cp-1.example.org"))
+	must.Succeed(t, verify(t, "replicas/cp-1/server", "root.pem", "cp-1.example.org"))
 	if strings.Contains(contents(t)["operators/admin/ca.pem"], "PRIVATE") {
 		t.Error("the CA's key was handed out")
 	}
@@ -276,7 +270,7 @@ func TestExpiry(t *testing.T) {
 			t.Errorf("seven certificates have expired: %q", warnings)
 		}
 		generate(t, Request{Renew: true})
-		check(t, verify(t, "replicas/cp-1/server", CAFile, "cp-1.example.org"))
+		must.Succeed(t, verify(t, "replicas/cp-1/server", CAFile, "cp-1.example.org"))
 		<-time.After(caLife)
 		if _, err := Generate(t.Context(), ".", Request{Renew: true}); err == nil || !strings.Contains(err.Error(), "expired") {
 			t.Errorf("with an expired CA: %v", err)

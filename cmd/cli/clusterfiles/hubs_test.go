@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func withHubs(hubs ...string) Request { return Request{Hosts: three.Hosts, Hubs: hubs} }
@@ -15,7 +16,7 @@ func withHubs(hubs ...string) Request { return Request{Hosts: three.Hosts, Hubs:
 func wantHubs(t *testing.T, name string, want ...string) {
 	t.Helper()
 	settings, err := config.Parse(name, []byte(contents(t)[name]))
-	check(t, err)
+	must.Succeed(t, err)
 	var got []string
 	for _, link := range settings.Topology.Segments[0].Links {
 		got = append(got, link.Group+">"+strings.Join(link.Neighbors, ","))
@@ -81,7 +82,7 @@ func TestHubAfterASpaceBecomesNoReplica(t *testing.T) {
 func TestLaterRunChangesTheHubs(t *testing.T) {
 	t.Chdir(t.TempDir())
 	generate(t, three)
-	check(t, write(TopologyFile, []byte(strings.ReplaceAll(contents(t)[TopologyFile], "\n", "\r\n"))))
+	must.Succeed(t, write(TopologyFile, []byte(strings.ReplaceAll(contents(t)[TopologyFile], "\n", "\r\n"))))
 	result := generate(t, Request{Hubs: []string{"hub", "hub-b"}})
 	wantHubs(t, TopologyFile, "hub", "hub-b")
 	if !slices.Equal(result.NewHubs, []string{"hub-b"}) || !slices.Equal(result.Written, []string{TopologyFile}) || len(result.Warnings) > 0 {
@@ -106,7 +107,7 @@ func TestHubsLeaveAnEditedTopologyAlone(t *testing.T) {
 			t.Chdir(t.TempDir())
 			generate(t, withHubs("hub-a", "hub-b"))
 			edited := edit(contents(t)[TopologyFile])
-			check(t, write(TopologyFile, []byte(edited)))
+			must.Succeed(t, write(TopologyFile, []byte(edited)))
 			result := generate(t, withHubs("hub-a", "hub-c"))
 			wantTexts(t, warningsOf(result), "was edited", "fleet.yaml.new")
 			wantHubs(t, TopologyFile+".new", "hub-a", "hub-c")
@@ -120,7 +121,7 @@ func TestHubsLeaveAnEditedTopologyAlone(t *testing.T) {
 func TestEditedTopologyWithTheSameHubsNeedsNoWarning(t *testing.T) {
 	t.Chdir(t.TempDir())
 	generate(t, withHubs("hub-a", "hub-b"))
-	check(t, write(TopologyFile, []byte(contents(t)[TopologyFile]+"names: {mode: report}\n")))
+	must.Succeed(t, write(TopologyFile, []byte(contents(t)[TopologyFile]+"names: {mode: report}\n")))
 	if result := generate(t, withHubs("hub-a", "hub-b")); len(result.Written)+len(result.Warnings) > 0 {
 		t.Errorf("%+v", result)
 	}
@@ -129,10 +130,10 @@ func TestEditedTopologyWithTheSameHubsNeedsNoWarning(t *testing.T) {
 func TestHubsDoNotReplaceALinkedTopology(t *testing.T) {
 	t.Chdir(t.TempDir())
 	generate(t, three)
-	check(t, os.Rename(TopologyFile, "in-git.yaml"))
-	check(t, os.Symlink("in-git.yaml", TopologyFile))
+	must.Succeed(t, os.Rename(TopologyFile, "in-git.yaml"))
+	must.Succeed(t, os.Symlink("in-git.yaml", TopologyFile))
 	wantTexts(t, warningsOf(generate(t, withHubs("hub", "hub-b"))), "was edited")
 	wantHubs(t, "in-git.yaml", "hub")
 	_, err := os.Readlink(TopologyFile)
-	check(t, err)
+	must.Succeed(t, err)
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 var pods = Request{Kubernetes: true, Placement: Kubernetes{Image: "registry.example.org:5000/slim-cp:1.2"}}
@@ -19,22 +21,22 @@ var pods = Request{Kubernetes: true, Placement: Kubernetes{Image: "registry.exam
 func value(t *testing.T, path string) string {
 	t.Helper()
 	content, err := os.ReadFile(ValuesFile)
-	check(t, err)
+	must.Succeed(t, err)
 	tree, err := parseTree(content)
-	check(t, err)
+	must.Succeed(t, err)
 	return strings.Join(flatten(tree)[path], " ")
 }
 
 func secretFiles(t *testing.T) map[string][]byte {
 	t.Helper()
 	content, err := os.ReadFile(SecretFile)
-	check(t, err)
+	must.Succeed(t, err)
 	var secret struct{ Data map[string]string }
-	check(t, yaml.Unmarshal(content, &secret))
+	must.Succeed(t, yaml.Unmarshal(content, &secret))
 	files := map[string][]byte{}
 	for name, encoded := range secret.Data {
 		files[name], err = base64.StdEncoding.DecodeString(encoded)
-		check(t, err)
+		must.Succeed(t, err)
 	}
 	return files
 }
@@ -43,9 +45,9 @@ func wantServedAs(t *testing.T, stem string, hosts ...string) {
 	t.Helper()
 	files := secretFiles(t)
 	pair, err := tls.X509KeyPair(files[stem+".pem"], files[stem+".key"])
-	check(t, err)
+	must.Succeed(t, err)
 	for _, host := range hosts {
-		check(t, pair.Leaf.VerifyHostname(host))
+		must.Succeed(t, pair.Leaf.VerifyHostname(host))
 	}
 }
 
@@ -112,7 +114,7 @@ func TestChangesReachTheValuesAndRestartPodsOnlyForNewKeys(t *testing.T) {
 func TestSharedSettingsStayTextInTheValues(t *testing.T) {
 	t.Chdir(t.TempDir())
 	generate(t, pods)
-	check(t, write(SettingsFile, []byte(`cluster: {snapshots: {path: "/snapshots/{{ .Release.Name }}"}}`)))
+	must.Succeed(t, write(SettingsFile, []byte(`cluster: {snapshots: {path: "/snapshots/{{ .Release.Name }}"}}`)))
 	generate(t, Request{})
 	if got := value(t, "config.cluster.snapshots.path"); got != "/snapshots/{{`{{`}} .Release.Name }}" {
 		t.Error(got)
@@ -124,7 +126,7 @@ func TestSharedSettingsStayTextInTheValues(t *testing.T) {
 		`southbound: {endpoint: "0.0.0.0:443"}`:            "keeps the port 50052",
 		`northbound: {endpoint: "0.0.0.0:8443"}`:           "keeps the port 50051",
 	} {
-		check(t, write(SettingsFile, []byte(settings)))
+		must.Succeed(t, write(SettingsFile, []byte(settings)))
 		wantRefusal(t, Request{}, want)
 	}
 }
@@ -134,10 +136,10 @@ func TestEditedValuesOrSecretStopARun(t *testing.T) {
 	for _, name := range []string{ValuesFile, SecretFile} {
 		t.Chdir(t.TempDir())
 		generate(t, pods)
-		check(t, write(OwnValuesFile, []byte("resources: {}")))
-		check(t, write(name, []byte(contents(t)[name]+"resources: {}\n")))
+		must.Succeed(t, write(OwnValuesFile, []byte("resources: {}")))
+		must.Succeed(t, write(name, []byte(contents(t)[name]+"resources: {}\n")))
 		wantRefusal(t, Request{Readers: []string{"bob"}}, name+" was edited", OwnValuesFile)
-		check(t, os.Remove(name))
+		must.Succeed(t, os.Remove(name))
 		if generate(t, Request{Readers: []string{"bob"}}); contents(t)[OwnValuesFile] != "resources: {}" {
 			t.Error("the user's own values are overwritten")
 		}
@@ -172,8 +174,8 @@ func TestSecretAndCertificatesAreForTheChosenNamespace(t *testing.T) {
 func TestSecretThatOthersCanReadGetsAWarning(t *testing.T) {
 	t.Chdir(t.TempDir())
 	generate(t, pods)
-	check(t, os.Chmod(".", 0o750))
-	check(t, os.Chmod(SecretFile, 0o640))
+	must.Succeed(t, os.Chmod(".", 0o750))
+	must.Succeed(t, os.Chmod(SecretFile, 0o640))
 	wantTexts(t, warningsOf(generate(t, Request{})), "other users can read "+SecretFile)
 }
 
@@ -181,6 +183,6 @@ func TestSecretThatOthersCanReadGetsAWarning(t *testing.T) {
 func TestInventoryWithADamagedImageStopsARun(t *testing.T) {
 	t.Chdir(t.TempDir())
 	generate(t, pods)
-	check(t, write(inventoryFile, []byte(strings.Replace(contents(t)[inventoryFile], "slim-cp:1.2", "slim-cp 1.2", 1))))
+	must.Succeed(t, write(inventoryFile, []byte(strings.Replace(contents(t)[inventoryFile], "slim-cp:1.2", "slim-cp 1.2", 1))))
 	wantRefusal(t, Request{}, inventoryFile, "accepted is a name such as")
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/auth/caller"
 	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // wantRoles checks the names under each role, as a replica reads them from its file.
@@ -38,14 +39,14 @@ func rolesText(listener config.Listener) string {
 
 func share(t *testing.T, settings string) {
 	t.Helper()
-	check(t, write(SettingsFile, []byte(settings)))
+	must.Succeed(t, write(SettingsFile, []byte(settings)))
 }
 
 func edit(t *testing.T, replica, old, replacement string) {
 	t.Helper()
 	name := "replicas/" + replica + "/slim-cp.yaml"
 	wantTexts(t, contents(t)[name], old)
-	check(t, write(name, []byte(strings.Replace(contents(t)[name], old, replacement, 1))))
+	must.Succeed(t, write(name, []byte(strings.Replace(contents(t)[name], old, replacement, 1))))
 }
 
 func withOperators(t *testing.T, names ...string) {
@@ -102,7 +103,7 @@ func TestRemovedOperatorLosesAccess(t *testing.T) {
 // 0.4.0 only dropped the name from its list.
 func TestOperatorWhomAnOlderVersionRemovedCanBeLockedOut(t *testing.T) {
 	withOperators(t, "admin", "alice")
-	check(t, write(inventoryFile, []byte(strings.Replace(contents(t)[inventoryFile], ",\n    \"alice\"", "", 1))))
+	must.Succeed(t, write(inventoryFile, []byte(strings.Replace(contents(t)[inventoryFile], ",\n    \"alice\"", "", 1))))
 	wantTexts(t, warningsOf(generate(t, Request{})), "alice was removed by an older version, and is still an administrator")
 	generate(t, Request{Remove: []string{"alice"}})
 	wantRoles(t, "admin[admin]", "cp-1")
@@ -126,7 +127,7 @@ func TestEditedRolesAreMovedWithoutPromotingAnybody(t *testing.T) {
 	wantRoles(t, `admin[by-hand admin] reader[*]`, "cp-4")
 	wantRefusal(t, reader, "delete replicas/cp-1/slim-cp.yaml")
 	for _, replica := range []string{"cp-1", "cp-2", "cp-3"} {
-		check(t, os.Remove("replicas/"+replica+"/slim-cp.yaml"))
+		must.Succeed(t, os.Remove("replicas/"+replica+"/slim-cp.yaml"))
 	}
 	generate(t, reader)
 	wantRoles(t, `admin[by-hand admin] reader[* bob]`, "cp-1", "cp-4")
@@ -319,7 +320,7 @@ func TestFurtherListenerKeepsItsOwnRoles(t *testing.T) {
 
 func TestOwnCertificateOfAnotherNameGetsAWarning(t *testing.T) {
 	withOperators(t, "admin", "alice")
-	check(t, write("operators/alice/operator.pem", []byte(contents(t)["replicas/cp-1/cluster.pem"])))
+	must.Succeed(t, write("operators/alice/operator.pem", []byte(contents(t)["replicas/cp-1/cluster.pem"])))
 	if before := warningsOf(generate(t, Request{})); strings.Contains(before, "no role") {
 		t.Errorf("without roles: %s", before)
 	}
@@ -330,9 +331,9 @@ func TestInventoryOfANewerFormatOrWithAnUnknownRoleIsRefused(t *testing.T) {
 	withOperators(t, "admin", "alice")
 	generate(t, Request{Readers: []string{"bob"}})
 	marked := contents(t)[inventoryFile]
-	check(t, write(inventoryFile, []byte(strings.Replace(marked, `"format": 2`, `"format": 3`, 1))))
+	must.Succeed(t, write(inventoryFile, []byte(strings.Replace(marked, `"format": 2`, `"format": 3`, 1))))
 	wantRefusal(t, Request{}, "a newer slim-cp")
-	check(t, write(inventoryFile, []byte(strings.Replace(marked, `"alice": "admin"`, `"alice": "root"`, 1))))
+	must.Succeed(t, write(inventoryFile, []byte(strings.Replace(marked, `"alice": "admin"`, `"alice": "root"`, 1))))
 	wantRefusal(t, Request{}, "damaged", `"root"`)
 }
 
@@ -342,7 +343,7 @@ func TestOnlyAnAdministratorsCertificateNamesNoRole(t *testing.T) {
 	generate(t, Request{Admins: []string{"alice"}, Operators: []string{"olga"}, Readers: []string{"rita"}})
 	for name, want := range map[string]caller.Role{"alice": caller.NoRole, "olga": caller.Operator, "rita": caller.Reader} {
 		pair, err := tls.LoadX509KeyPair(OperatorFolder(name)+"/operator.pem", OperatorFolder(name)+"/operator.key")
-		check(t, err)
+		must.Succeed(t, err)
 		proof := credentials.TLSInfo{State: tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{pair.Leaf}}}}
 		if got := caller.FromPeer(peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{}, AuthInfo: proof})).IssuedRole; got != want {
 			t.Errorf("the certificate of %s names the role %v", name, got)

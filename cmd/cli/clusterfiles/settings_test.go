@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func TestMerge(t *testing.T) {
@@ -27,11 +28,11 @@ func TestMerge(t *testing.T) {
 		},
 	} {
 		base, err := parseTree([]byte(test.base))
-		check(t, err)
+		must.Succeed(t, err)
 		patch, err := parseTree([]byte(test.patch))
-		check(t, err)
+		must.Succeed(t, err)
 		got, err := yaml.Marshal(merge(base, patch))
-		check(t, err)
+		must.Succeed(t, err)
 		if strings.TrimSpace(string(got)) != test.want {
 			t.Errorf("%s with %s is %s", test.base, test.patch, got)
 		}
@@ -54,7 +55,7 @@ func TestEveryReplicaGetsTheSharedSettings(t *testing.T) {
 	if again := generate(t, Request{}); len(again.Written)+len(again.Warnings) > 0 {
 		t.Errorf("the next run: %+v", again)
 	}
-	check(t, os.Remove(SettingsFile))
+	must.Succeed(t, os.Remove(SettingsFile))
 	wantRefusal(t, Request{Renew: true}, SettingsFile+" is missing")
 }
 
@@ -72,7 +73,7 @@ func TestWhichChangesNeedARestart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withOperators(t)
-			check(t, write(test.file, []byte(test.content)))
+			must.Succeed(t, write(test.file, []byte(test.content)))
 			if got := generate(t, test.request).ReplicasToRestart; len(got) != test.restarts {
 				t.Errorf("these need a restart: %v", got)
 			}
@@ -115,7 +116,7 @@ func TestDoubtfulSharedSettingsGetAWarning(t *testing.T) {
 		share(t, settings)
 		wantTexts(t, warningsOf(generate(t, Request{})), SettingsFile, want)
 	}
-	check(t, write("all-replicas.yml", nil))
+	must.Succeed(t, write("all-replicas.yml", nil))
 	wantTexts(t, warningsOf(generate(t, Request{})), "all-replicas.yml is not read")
 }
 
@@ -137,7 +138,7 @@ func TestAddressesFollowThePortsOfTheSharedSettings(t *testing.T) {
 	share(t, `{northbound: {endpoint: "0.0.0.0:1"}, southbound: {endpoint: "0.0.0.0:443"}, cluster: {endpoint: "[::]:3"}}`)
 	generate(t, Request{})
 	invitations, err := ReadInvitationDefaults(t.Context(), "operators/admin")
-	check(t, err)
+	must.Succeed(t, err)
 	cluster := settingsOf(t, "replicas/cp-1").Cluster
 	wantTexts(t, contents(t)["operators/admin/contexts.yaml"], "cp-2.example.org:1,")
 	wantTexts(t, fmt.Sprint(invitations), "cp-2.example.org:443 ", "operators/admin/ca.pem")

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func TestReplicasAdvertiseTheirHostsUnlessThereIsALoadBalancer(t *testing.T) {
@@ -15,7 +17,7 @@ func TestReplicasAdvertiseTheirHostsUnlessThereIsALoadBalancer(t *testing.T) {
 		if got := settingsOf(t, replica.Folder()).Cluster.SiteAddress; got != net.JoinHostPort(replica.Host, "443") {
 			t.Errorf("%s advertises %q", replica.Name, got)
 		}
-		check(t, verify(t, replica.Folder()+"/server", CAFile, replica.Host))
+		must.Succeed(t, verify(t, replica.Folder()+"/server", CAFile, replica.Host))
 	}
 	result := generate(t, Request{Addresses: []string{"balancer.example.org"}})
 	for _, replica := range result.Replicas {
@@ -43,7 +45,7 @@ func TestEditedFileOfAnOlderVersionHasNotDeletedTheAddress(t *testing.T) {
 	generate(t, Request{Hosts: []string{"cp-1"}})
 	const name = "replicas/cp-1/" + replicaFileName
 	older := regexp.MustCompile(`  site_address: .*\n`).ReplaceAllString(contents(t)[name], "")
-	check(t, write(name, []byte(older+"tracing: {log_level: debug}\n")))
+	must.Succeed(t, write(name, []byte(older+"tracing: {log_level: debug}\n")))
 	if got := warningsOf(generate(t, Request{})); !strings.Contains(got, "move tracing.log_level into") {
 		t.Errorf("the warnings are %q", got)
 	}

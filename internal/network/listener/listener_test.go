@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/network/listener"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -62,7 +63,7 @@ func listeners(t *testing.T, test func(t *testing.T, l *listener.Listener)) {
 	t.Run("tcp", func(t *testing.T) { test(t, listenTCP(t)) })
 	t.Run("unix", func(t *testing.T) {
 		l, err := listener.Listen("unix", filepath.Join(t.TempDir(), "socket"))
-		must(t, err)
+		must.Succeed(t, err)
 		t.Cleanup(func() { _ = l.Close() })
 		test(t, l)
 	})
@@ -73,16 +74,9 @@ func listeners(t *testing.T, test func(t *testing.T, l *listener.Listener)) {
 func listenTCP(t *testing.T) *listener.Listener {
 	t.Helper()
 	l, err := listener.Listen("tcp", process.Loopback(process.FreePort(t)))
-	must(t, err)
+	must.Succeed(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	return l
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // This guards against the fault in istio/istio#50058.
@@ -92,23 +86,23 @@ func TestListenerStartsPaused(t *testing.T) {
 			t.Fatal("connected to a listener that was never resumed")
 		}
 		accepted, _ := serve(t, l)
-		must(t, l.Resume())
+		must.Succeed(t, l.Resume())
 		client, err := dial(t, l)
-		must(t, err)
+		must.Succeed(t, err)
 		exchange(t, client, accepted)
 	})
 }
 
 func TestPauseServesWhatIsQueued(t *testing.T) {
 	listeners(t, func(t *testing.T, l *listener.Listener) {
-		must(t, l.Resume())
+		must.Succeed(t, l.Resume())
 		var clients []net.Conn
 		for range 5 { // nobody accepts yet
 			client, err := dial(t, l)
-			must(t, err)
+			must.Succeed(t, err)
 			clients = append(clients, client)
 		}
-		must(t, l.Pause())
+		must.Succeed(t, l.Pause())
 		if _, err := dial(t, l); err == nil {
 			t.Error("connected while paused")
 		}
@@ -123,12 +117,12 @@ func TestPauseIsHiddenFromTheServer(t *testing.T) {
 	listeners(t, func(t *testing.T, l *listener.Listener) {
 		accepted, ended := serve(t, l)
 		for range 3 {
-			must(t, l.Resume())
+			must.Succeed(t, l.Resume())
 			client, err := dial(t, l)
-			must(t, err)
+			must.Succeed(t, err)
 			exchange(t, client, accepted)
-			must(t, l.Pause())
-			must(t, l.Pause())
+			must.Succeed(t, l.Pause())
+			must.Succeed(t, l.Pause())
 			if _, err := dial(t, l); err == nil {
 				t.Error("connected while paused")
 			}
@@ -136,7 +130,7 @@ func TestPauseIsHiddenFromTheServer(t *testing.T) {
 				t.Error("not paused")
 			}
 		}
-		must(t, l.Close())
+		must.Succeed(t, l.Close())
 		select {
 		case err := <-ended:
 			if !errors.Is(err, net.ErrClosed) {
@@ -150,13 +144,13 @@ func TestPauseIsHiddenFromTheServer(t *testing.T) {
 
 func TestOpenConnectionsOutliveAPause(t *testing.T) {
 	listeners(t, func(t *testing.T, l *listener.Listener) {
-		must(t, l.Resume())
+		must.Succeed(t, l.Resume())
 		accepted, _ := serve(t, l)
 		client, err := dial(t, l)
-		must(t, err)
+		must.Succeed(t, err)
 		server := <-accepted
-		must(t, l.Pause())
-		must(t, l.Resume())
+		must.Succeed(t, l.Pause())
+		must.Succeed(t, l.Resume())
 		held := make(chan net.Conn, 1)
 		held <- server
 		exchange(t, client, held)
@@ -172,38 +166,38 @@ func TestPausedPortStaysOurs(t *testing.T) {
 		}
 	}
 	taken("before the first resume")
-	must(t, l.Resume())
+	must.Succeed(t, l.Resume())
 	taken("while it listens")
 	client, err := dial(t, l)
-	must(t, err)
+	must.Succeed(t, err)
 	accepted, _ := serve(t, l)
 	exchange(t, client, accepted)
-	must(t, l.Pause())
+	must.Succeed(t, l.Pause())
 	taken("while it is paused")
-	must(t, l.Resume())
+	must.Succeed(t, l.Resume())
 }
 
 func TestPortThatTheKernelChoseStays(t *testing.T) {
 	l, err := listener.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	must.Succeed(t, err)
 	defer func() { _ = l.Close() }()
 	accepted, _ := serve(t, l)
 	address := l.Addr().String()
 	for range 3 {
-		must(t, l.Resume())
+		must.Succeed(t, l.Resume())
 		if l.Addr().String() != address {
 			t.Fatalf("address changed from %s to %s", address, l.Addr())
 		}
 		client, err := dial(t, l)
-		must(t, err)
+		must.Succeed(t, err)
 		exchange(t, client, accepted)
-		must(t, l.Pause())
+		must.Succeed(t, l.Pause())
 	}
 }
 
 func TestListenOnATakenAddress(t *testing.T) {
 	listeners(t, func(t *testing.T, l *listener.Listener) {
-		must(t, l.Resume())
+		must.Succeed(t, l.Resume())
 		other, err := listener.Listen(l.Addr().Network(), l.Addr().String())
 		if err == nil {
 			_ = other.Close()
@@ -220,16 +214,16 @@ func TestWildcardIsOfBothFamilies(t *testing.T) {
 		_ = probe.Close()
 	}
 	l, err := listener.Listen("tcp", "0.0.0.0:0")
-	must(t, err)
+	must.Succeed(t, err)
 	defer l.Close()
 	host, port, err := net.SplitHostPort(l.Addr().String())
 	if err != nil || host != "0.0.0.0" {
 		t.Fatalf("%s, %v", l.Addr(), err)
 	}
-	must(t, l.Resume())
+	must.Succeed(t, l.Resume())
 	for _, host := range []string{"127.0.0.1", "::1"} {
 		conn, err := net.Dial("tcp", net.JoinHostPort(host, port))
-		must(t, err)
-		must(t, conn.Close())
+		must.Succeed(t, err)
+		must.Succeed(t, conn.Close())
 	}
 }

@@ -1,6 +1,3 @@
-// Package parts splits long messages between replicas into parts, and reassembles them. So every
-// message on the cluster port is short, and the memory for a long message is reserved before it is
-// read.
 package parts
 
 import (
@@ -14,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/internal/network/budget"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (

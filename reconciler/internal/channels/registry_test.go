@@ -10,6 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/fsm/channelids"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // triangle has the linked groups a, b and c with one node each. b is the root of a channel, and c a member.
@@ -45,9 +46,6 @@ func withTriangle(t *testing.T, play func(*testing.T, *triangle)) {
 		play(t, f)
 	})
 }
-
-// pass moves the bubble's clock.
-func pass(d time.Duration) { <-time.After(d) }
 
 func sessionOf(group string) *slimcppb.SessionName {
 	return &slimcppb.SessionName{ReplicaId: "r1", BootId: "b1", Counter: uint64(group[0])}
@@ -148,7 +146,7 @@ func TestCircleEndsWithAnyOfItsLinks(t *testing.T) {
 		link := f.link("a", "b")
 		f.apply(&slimcppb.Command{Payload: &slimcppb.Command_ReplaceLink{ReplaceLink: &slimcppb.ReplaceLink{LinkId: link.ID, Revision: link.SourceRevision}}})
 		f.claim(f.link("a", "b"))
-		pass(harmGrace)
+		bubble.Pass(harmGrace)
 		if got := f.judge("a", "c"); got.Harm != "" {
 			t.Errorf("a second link has to go: %+v", got)
 		}
@@ -159,7 +157,7 @@ func TestCircleThatReturnsGetsTheWholeGrace(t *testing.T) {
 	withTriangle(t, func(_ *testing.T, f *triangle) {
 		f.closeCircle()
 		f.leave("b") // The route from a to c is wanted now.
-		pass(time.Minute)
+		bubble.Pass(time.Minute)
 		f.join("b")
 		f.leave("c")
 		f.join("c")
@@ -186,9 +184,9 @@ func TestServiceWithTheNameOfAnEndedChannelIsNoChannel(t *testing.T) {
 			t.Fatal("the ended channel is forgotten")
 		}
 		f.change("a", false, 3)
-		pass(channelids.UnpairedTimeout / 2)
+		bubble.Pass(channelids.UnpairedTimeout / 2)
 		f.change("b", false, 4) // Another instance must not put the verdict off.
-		pass(channelids.UnpairedTimeout / 2)
+		bubble.Pass(channelids.UnpairedTimeout / 2)
 		for i := range 2 {
 			if f.IsChannel(f.name) {
 				t.Errorf("answer %d calls it a channel", i+1)
@@ -201,7 +199,7 @@ func TestMemberMayAnnounceItsIDsOneByOne(t *testing.T) {
 	withTriangle(t, func(t *testing.T, f *triangle) {
 		f.change("a", false, 1)
 		f.change("a", false, 2)
-		if pass(channelids.UnpairedTimeout); !f.IsChannel(f.name) {
+		if bubble.Pass(channelids.UnpairedTimeout); !f.IsChannel(f.name) {
 			t.Error("the channel is forgotten")
 		}
 	})
@@ -221,7 +219,7 @@ func TestRouteOffTheTreeStaysIfItsMessagesGoNoFurther(t *testing.T) {
 func TestRouteOutOfASegmentGoesThoughNoneLeadsBack(t *testing.T) {
 	withTriangle(t, func(t *testing.T, f *triangle) {
 		f.leave("b")
-		pass(harmGrace)
+		bubble.Pass(harmGrace)
 		f.configure(nil, segment("left", "a", "b"), segment("right", "b", "c"))
 		if within, out := f.judge("c", "b"), f.judge("b", "a"); within.Harm != "" || out.Harm != string(harmLeak) {
 			t.Errorf("within the segment: %+v; out of it: %+v", within, out)

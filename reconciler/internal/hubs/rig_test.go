@@ -14,6 +14,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/hubs"
 	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // hub is the node that fails in these tests. Its standby is b/n, and the sites x/n and y/n dial both.
@@ -58,14 +59,9 @@ func run(t *testing.T, play func(*testing.T, *rig)) {
 			r.MustApply(&slimcppb.ClaimLink{Session: statetest.Session(link.DestGroup + "/n"), Sequence: r.View().Index(), LinkId: link.ID, MessageId: "m"})
 		}
 		r.watch()
-		pass(time.Minute)
+		bubble.PassAndSettle(time.Minute)
 		play(t, r)
 	})
-}
-
-func pass(d time.Duration) {
-	<-time.After(d)
-	synctest.Wait()
 }
 
 func (r *rig) register(group string, session *slimcppb.SessionName, details ...*slimcppb.ConnectionDetail) {
@@ -132,7 +128,7 @@ func (r *rig) hub() *fsm.Node {
 // expectAfter lets time pass, and checks the hub's state. The state of a hub in service is 0.
 func (r *rig) expectAfter(d time.Duration, want slimcppb.AsideState) {
 	r.t.Helper()
-	if pass(d); r.hub().Aside.State != want {
+	if bubble.PassAndSettle(d); r.hub().Aside.State != want {
 		r.t.Fatalf("after %v the hub is %v, want %v", d, r.hub().Aside.State, want)
 	}
 }

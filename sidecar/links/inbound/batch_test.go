@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 
 	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // countedConn counts its writes, and reads so many bytes at most.
@@ -31,11 +33,11 @@ func batchedPair(t *testing.T, readLimit int) (site *tls.Conn, hub net.Conn, wir
 	port := bufconn.Listen(1 << 20)
 	dialled := make(chan *tls.Conn, 1)
 	go func() {
-		conn := tls.Client(must(port.Dial()), siteOf("a").security())
+		conn := tls.Client(must.Value(port.Dial()), siteOf("a").security())
 		_ = conn.Handshake() // The hub's end fails too.
 		dialled <- conn
 	}()
-	wire = &countedConn{Conn: must(port.Accept()), readLimit: readLimit}
+	wire = &countedConn{Conn: must.Value(port.Accept()), readLimit: readLimit}
 	under := &bufferedSocket{Conn: wire}
 	secured := tls.Server(under, siteOf("hub").security())
 	if err := secured.Handshake(); err != nil {
@@ -46,12 +48,12 @@ func batchedPair(t *testing.T, readLimit int) (site *tls.Conn, hub net.Conn, wir
 
 func TestBatchesPassEveryByteAndThenTheEnd(t *testing.T) {
 	content := make([]byte, 200_000)
-	must(rand.NewChaCha8([32]byte{}).Read(content))
+	must.Value(rand.NewChaCha8([32]byte{}).Read(content))
 	// The small limits end a batch in the middle of a record.
 	for readLimit, mostReads := range map[int]int{1 << 20: 5, 20_000: 15, 777: 50} {
 		synctest.Test(t, func(t *testing.T) {
 			site, hub, _ := batchedPair(t, readLimit)
-			must(site.Write(content))
+			must.Value(site.Write(content))
 			_ = site.Close()
 			var got []byte
 			var err error
@@ -72,13 +74,13 @@ func TestBatchIsOneWriteAndWaitsForNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		site, hub, wire := batchedPair(t, 1<<20)
 		defer site.Close()
-		must(site.Write([]byte("x")))
+		must.Value(site.Write([]byte("x")))
 		buffer := make([]byte, batchBytes)
-		expect(t, "a read returns what is at hand", must(hub.Read(buffer)) == 1)
+		expect(t, "a read returns what is at hand", must.Value(hub.Read(buffer)) == 1)
 		for range 2 {
 			before := wire.writes
-			expect(t, "all records go in one write", must(hub.Write(buffer)) == batchBytes && wire.writes == before+1)
-			expect(t, "they arrive", must(io.ReadFull(site, buffer)) == batchBytes)
+			expect(t, "all records go in one write", must.Value(hub.Write(buffer)) == batchBytes && wire.writes == before+1)
+			expect(t, "they arrive", must.Value(io.ReadFull(site, buffer)) == batchBytes)
 		}
 		_ = wire.Close()
 		_, err := hub.Write(buffer)

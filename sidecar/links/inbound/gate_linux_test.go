@@ -8,12 +8,13 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 func TestGateAcknowledgesAtOnce(t *testing.T) {
 	listen := func() net.Listener {
-		return must(new(net.ListenConfig).Listen(t.Context(), "tcp", process.Loopback(process.FreePort(t))))
+		return must.Value(new(net.ListenConfig).Listen(t.Context(), "tcp", process.Loopback(process.FreePort(t))))
 	}
 	port, nodePort := listen(), listen()
 	defer nodePort.Close()
@@ -24,10 +25,10 @@ func TestGateAcknowledgesAtOnce(t *testing.T) {
 	})}, siteOf("a")
 	h.admitOnly(t, a)
 	defer h.CloseListener()
-	line := must((&tls.Dialer{Config: a.security()}).DialContext(t.Context(), "tcp", port.Addr().String()))
+	line := must.Value((&tls.Dialer{Config: a.security()}).DialContext(t.Context(), "tcp", port.Addr().String()))
 	defer line.Close()
 	_ = nodePort.(*net.TCPListener).SetDeadline(time.Now().Add(10 * time.Second))
-	node := must(nodePort.Accept())
+	node := must.Value(nodePort.Accept())
 	defer node.Close()
 	process.ExpectPromptAcks(t, line, node)
 }

@@ -15,14 +15,8 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/slim-cp/slim-cp/southbound/linkkey"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
 
 func expect(t *testing.T, what string, holds bool) {
 	t.Helper()
@@ -37,13 +31,15 @@ type site struct {
 	key   *linkkey.Key
 }
 
-func siteOf(group string) site { return site{group, must(linkkey.Derive(group, []byte("a secret")))} }
-
-func (s site) security() *tls.Config {
-	return &tls.Config{Certificates: []tls.Certificate{must(s.key.Certificate(""))}, InsecureSkipVerify: true, NextProtos: []string{"h2"}}
+func siteOf(group string) site {
+	return site{group, must.Value(linkkey.Derive(group, []byte("a secret")))}
 }
 
-func (s site) dial(hub *hub) net.Conn { return tls.Client(must(hub.port.Dial()), s.security()) }
+func (s site) security() *tls.Config {
+	return &tls.Config{Certificates: []tls.Certificate{must.Value(s.key.Certificate(""))}, InsecureSkipVerify: true, NextProtos: []string{"h2"}}
+}
+
+func (s site) dial(hub *hub) net.Conn { return tls.Client(must.Value(hub.port.Dial()), s.security()) }
 
 // hub is a Gate in fake time. Its port is in memory, and its node echoes what it gets.
 type hub struct {
@@ -66,7 +62,7 @@ func (h *hub) admitOnly(t *testing.T, sites ...site) {
 	for _, s := range sites {
 		groupOfKey[string(s.key.Public())] = s.group
 	}
-	if err := h.Open(must(siteOf("hub").key.Certificate("hub.example.org")), groupOfKey); err != nil {
+	if err := h.Open(must.Value(siteOf("hub").key.Certificate("hub.example.org")), groupOfKey); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -105,8 +101,8 @@ func TestPROXYHeaderOfALoadBalancerIsPassedOver(t *testing.T) {
 		from := &net.TCPAddr{IP: net.ParseIP("2001:db8::1"), Port: 1}
 		for _, version := range []byte{1, 2} {
 			behindBalancer := func(security *tls.Config) net.Conn {
-				conn := must(hub.port.Dial())
-				must(proxyproto.HeaderProxyFromAddrs(version, from, from).WriteTo(conn))
+				conn := must.Value(hub.port.Dial())
+				must.Value(proxyproto.HeaderProxyFromAddrs(version, from, from).WriteTo(conn))
 				return tls.Client(conn, security)
 			}
 			security := a.security()
@@ -115,8 +111,8 @@ func TestPROXYHeaderOfALoadBalancerIsPassedOver(t *testing.T) {
 			security.Certificates = stranger
 			expect(t, "a stranger is refused", !reachesNode(behindBalancer(security)))
 		}
-		unfinished, began := must(hub.port.Dial()), time.Now()
-		must(unfinished.Write([]byte("PROXY TCP4")))
+		unfinished, began := must.Value(hub.port.Dial()), time.Now()
+		must.Value(unfinished.Write([]byte("PROXY TCP4")))
 		_, _ = io.ReadAll(unfinished)
 		expect(t, "half a header is not waited for", time.Since(began) <= handshakeTimeout+lingerTimeout)
 	})
@@ -124,7 +120,7 @@ func TestPROXYHeaderOfALoadBalancerIsPassedOver(t *testing.T) {
 
 func TestGroupEvictedDuringItsHandshakeIsNotAdmitted(t *testing.T) {
 	withStar(t, func(t *testing.T, hub *hub, a, _ site) {
-		state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{must(x509.ParseCertificate(a.security().Certificates[0].Certificate[0]))}}
+		state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{must.Value(x509.ParseCertificate(a.security().Certificates[0].Certificate[0]))}}
 		expect(t, "the handshake accepts the key", hub.tlsConfig().VerifyConnection(state) == nil)
 		hub.admitOnly(t)
 		_, err := hub.admit(&remoteConn{}, state)
@@ -135,7 +131,7 @@ func TestGroupEvictedDuringItsHandshakeIsNotAdmitted(t *testing.T) {
 func TestHandshakesAndConnectionsAreBounded(t *testing.T) {
 	withStar(t, func(t *testing.T, hub *hub, a, b site) {
 		for range 3 * maxHandshakes {
-			must(hub.port.Dial())
+			must.Value(hub.port.Dial())
 		}
 		synctest.Wait()
 		expect(t, "the oldest handshakes have made room", hub.Status().FailedHandshakes == 2*maxHandshakes)
@@ -186,13 +182,13 @@ func TestPanicEndsOneConnection(t *testing.T) {
 	withStar(t, func(t *testing.T, hub *hub, a, b site) {
 		var log strings.Builder
 		dialNode := hub.options.DialNode
-		hub.options.DialNode = func() (net.Conn, error) { return faultyNode{must(dialNode())}, nil }
+		hub.options.DialNode = func() (net.Conn, error) { return faultyNode{must.Value(dialNode())}, nil }
 		hub.options.Logger = hclog.New(&hclog.LoggerOptions{Output: &log})
 		bystander := b.dial(hub)
 		expect(t, "a neighbour gets in", reachesNode(bystander))
 		for range 3 {
 			conn := a.dial(hub)
-			must(conn.Write([]byte("!")))
+			must.Value(conn.Write([]byte("!")))
 			expect(t, "the connection ends", !reachesNode(conn))
 		}
 		expect(t, "the other connection goes on", reachesNode(bystander) && hub.Status().Connections == 1)

@@ -9,12 +9,13 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // Only the socket below TLS shows the acknowledgements of TCP.
 func TestGateHearsASiteThatOnlyListens(t *testing.T) {
-	port := must(new(net.ListenConfig).Listen(t.Context(), "tcp", process.Loopback(process.FreePort(t))))
+	port := must.Value(new(net.ListenConfig).Listen(t.Context(), "tcp", process.Loopback(process.FreePort(t))))
 	conn, node := net.Pipe()
 	defer node.Close()
 	h, a := &hub{Gate: New(Options{
@@ -24,10 +25,10 @@ func TestGateHearsASiteThatOnlyListens(t *testing.T) {
 	})}, siteOf("a")
 	h.admitOnly(t, a)
 	defer h.CloseListener()
-	line := must((&tls.Dialer{Config: a.security()}).DialContext(t.Context(), "tcp", port.Addr().String()))
+	line := must.Value((&tls.Dialer{Config: a.security()}).DialContext(t.Context(), "tcp", port.Addr().String()))
 	defer line.Close()
 	go func() { _, _ = io.Copy(node, node) }()
-	must(line.Write([]byte("x")))
+	must.Value(line.Write([]byte("x")))
 	for _, isFed := range []bool{false, true} {
 		ticks := time.Tick(10 * time.Millisecond)
 		for deadline := time.Now().Add(10 * time.Second); h.meter.IsMostlySilent(200*time.Millisecond) == isFed; <-ticks {
@@ -35,7 +36,7 @@ func TestGateHearsASiteThatOnlyListens(t *testing.T) {
 				t.Fatalf("the site is sent bytes: %t, and counts as silent: %[1]t", isFed)
 			}
 			if isFed {
-				must(node.Write([]byte("x")))
+				must.Value(node.Write([]byte("x")))
 			}
 		}
 	}

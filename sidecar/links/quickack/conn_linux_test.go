@@ -8,28 +8,22 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestEachReadIsAcknowledgedExceptInABulkTransfer(t *testing.T) {
 	listener, err := net.Listen("tcp", process.Loopback(process.FreePort(t)))
-	check(t, err)
+	must.Succeed(t, err)
 	defer listener.Close()
 	socket, err := net.Dial("tcp", listener.Addr().String())
-	check(t, err)
+	must.Succeed(t, err)
 	defer socket.Close()
 	node, err := listener.Accept()
-	check(t, err)
+	must.Succeed(t, err)
 	defer node.Close()
 	raw, err := socket.(*net.TCPConn).SyscallConn()
-	check(t, err)
+	must.Succeed(t, err)
 
 	sidecar := Wrap(socket)
 	for read, bulk := range []bool{false, false, false, true} {
@@ -37,15 +31,15 @@ func TestEachReadIsAcknowledgedExceptInABulkTransfer(t *testing.T) {
 			sidecar.(*promptConn).recent = recentReads{since: time.Now().Add(time.Hour), bytes: bulkBytes}
 		}
 		// An exchange of request and answer leaves the socket in this mode, in which it delays acknowledgements.
-		check(t, raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0) }))
-		check(t, err)
+		must.Succeed(t, raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0) }))
+		must.Succeed(t, err)
 		_, err = io.WriteString(node, "receipt")
-		check(t, err)
+		must.Succeed(t, err)
 		_, err = io.ReadFull(sidecar, make([]byte, len("receipt")))
-		check(t, err)
+		must.Succeed(t, err)
 		var quick int
-		check(t, raw.Control(func(fd uintptr) { quick, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK) }))
-		check(t, err)
+		must.Succeed(t, raw.Control(func(fd uintptr) { quick, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK) }))
+		must.Succeed(t, err)
 		if delays := quick == 0; delays != bulk {
 			t.Errorf("after read %d the socket delays its acknowledgements: %t, want %t", read, delays, bulk)
 		}

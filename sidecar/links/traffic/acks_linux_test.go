@@ -7,24 +7,19 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 func TestNeighbourThatOnlyListensIsNotSilent(t *testing.T) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", process.Loopback(process.FreePort(t)))
-	must(err)
+	must.Succeed(t, err)
 	defer listener.Close()
 	site, err := new(net.Dialer).DialContext(t.Context(), "tcp", listener.Addr().String())
-	must(err)
+	must.Succeed(t, err)
 	defer site.Close()
 	socket, err := listener.Accept()
-	must(err)
+	must.Succeed(t, err)
 	defer socket.Close()
 	m := NewMeter(hclog.NewNullLogger())
 	counted, end := m.Track(socket, socket, "rome")
@@ -38,7 +33,7 @@ func TestNeighbourThatOnlyListensIsNotSilent(t *testing.T) {
 			}
 			if isFed {
 				_, err = counted.Write(update(1, 1))
-				must(err)
+				must.Succeed(t, err)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/sidecar/ping/wire"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/observer"
 )
 
@@ -21,9 +22,9 @@ const LostName = "org/ping/lost"
 func (s *Sites) servePings(tb testing.TB, node *simulator.Node, address string) {
 	tb.Helper()
 	key, err := ecdh.X25519().GenerateKey(rand.Reader)
-	must(tb, err)
+	must.Succeed(tb, err)
 	listener, err := net.Listen("tcp", address)
-	must(tb, err)
+	must.Succeed(tb, err)
 	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		if err := stream.SendMsg(&wire.Message{Link: &wire.Link{Negotiation: &wire.Negotiation{PublicKey: key.PublicKey().Bytes()}}}); err != nil {
 			return err

@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/observer"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
@@ -64,7 +65,7 @@ func Flags(tb testing.TB, dir string) []string {
 func (s *Sites) Start(tb testing.TB, binaries process.Binaries, dir string) *Site {
 	tb.Helper()
 	file, err := os.ReadFile(filepath.Join(dir, "node.yaml"))
-	must(tb, err)
+	must.Succeed(tb, err)
 	admin := process.Loopback(process.FreePort(tb))
 	return s.StartWith(tb, binaries, file, admin, "sidecar", "--config", filepath.Join(dir, "sidecar.yaml"), "--admin", admin)
 }
@@ -82,9 +83,9 @@ func (s *Sites) StartWith(tb testing.TB, binaries process.Binaries, nodeFile []b
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
 	node, err := s.Network.NewNode(options)
-	must(tb, err)
+	must.Succeed(tb, err)
 	tb.Cleanup(node.Kill)
-	must(tb, node.Start())
+	must.Succeed(tb, node.Start())
 	s.servePings(tb, node, options.Endpoint)
 	site.Node, site.External = node, options.ExternalEndpoint
 	site.WaitAttached(tb)
@@ -129,30 +130,23 @@ func nodeOptions(tb testing.TB, text []byte) simulator.NodeOptions {
 			}
 		}
 	}
-	must(tb, yaml.Unmarshal(text, &file))
+	must.Succeed(tb, yaml.Unmarshal(text, &file))
 	service := file.Services["slim/0"]
 	if len(service.Dataplane.Servers) == 0 || len(service.Controller.Clients) == 0 {
 		tb.Fatalf("the node's file lacks a listener or a control plane:\n%s", text)
 	}
 	client := service.Controller.Clients[0]
 	authority, err := os.ReadFile(client.TLS.CA.Path)
-	must(tb, err)
+	must.Succeed(tb, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(authority)
 	pair, err := tls.LoadX509KeyPair(client.TLS.Source.Cert, client.TLS.Source.Key)
-	must(tb, err)
+	must.Succeed(tb, err)
 	last := service.Dataplane.Servers[len(service.Dataplane.Servers)-1]
 	return simulator.NodeOptions{
 		ID: nodeID, Group: service.Group, Endpoint: last.Endpoint,
 		ExternalEndpoint: cmp.Or(last.Metadata.External, ClosedEndpoint(service.Group)), TLSRequired: last.Metadata.External != "",
 		Servers: []simulator.Server{{strings.TrimPrefix(client.Endpoint, "https://")}},
 		TLS:     &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2"}},
-	}
-}
-
-func must(tb testing.TB, err error) {
-	tb.Helper()
-	if err != nil {
-		tb.Fatal(err)
 	}
 }

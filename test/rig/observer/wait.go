@@ -13,11 +13,15 @@ import (
 	"google.golang.org/grpc/status"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // AnyNode is listed as the source of a route that stands for the announcement
 // itself.
 const AnyNode = "*"
+
+// Wait has the timings of Eventually, for a condition that needs no context.
+var Wait = must.Wait{Timeout: convergence, Interval: pollPeriod}
 
 // Eventually looks until the condition holds, and fails the test with its last
 // error if it does not in time.

@@ -1,4 +1,3 @@
-// Package scrape reads metrics in tests, as Prometheus would.
 package scrape
 
 import (

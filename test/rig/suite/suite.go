@@ -5,6 +5,13 @@ import (
 	"testing"
 )
 
+// The environment variable SUITE has these values. Without it, "go test" runs all tests but those of LibraryFault.
+const (
+	variable      = "SUITE"
+	usual         = "usual"
+	libraryFaults = "library-faults"
+)
+
 // Slow keeps a test that takes seconds out of "make test-short".
 func Slow(tb testing.TB) {
 	tb.Helper()
@@ -25,11 +32,10 @@ func Heavy(tb testing.TB) {
 
 // Long is for a test that takes much CPU time: a random search, or one with many variants, a large
 // input or minutes of simulated time. "make test" leaves it to "make test-long".
-// Call it in the test function itself, where scripts/test.sh looks for it.
 func Long(tb testing.TB) {
 	tb.Helper()
 	Slow(tb)
-	if os.Getenv("SKIP_LONG_TESTS") != "" {
+	if os.Getenv(variable) == usual {
 		tb.Skip(`"make test-long" runs this`)
 	}
 }
@@ -39,7 +45,7 @@ func Long(tb testing.TB) {
 // only "make library-faults" runs it.
 func LibraryFault(tb testing.TB) {
 	tb.Helper()
-	if os.Getenv("LIBRARY_FAULTS") == "" {
+	if os.Getenv(variable) != libraryFaults {
 		tb.Skip(`"make library-faults" runs this`)
 	}
 }

@@ -1,0 +1,3 @@
+// Package telemetry groups the packages through which a process reports on itself: logging, metrics,
+// tracing, and systemd for the state of a service.
+package telemetry

@@ -1,0 +1,2 @@
+// Package bubble lets the fake time of a synctest bubble pass.
+package bubble

@@ -19,8 +19,13 @@ import (
 func TestFilesAsToolsLeaveThemAreNoEdits(t *testing.T) {
 	suite.Long(t)
 	for name, alter := range map[string]func(string) string{
-		"CRLF":            func(text string) string { return strings.ReplaceAll(text, "\n", "\r\n") },
-		"CR":              func(text string) string { return strings.ReplaceAll(text, "\n", "\r") },
+		"CRLF": func(text string) string { return strings.ReplaceAll(text, "\n", "\r\n") },
+		"CR": func(text string) string {
+			if strings.Contains(text, "-----BEGIN ") { // PEM allows no such lines, and gets a message.
+				return text
+			}
+			return strings.ReplaceAll(text, "\n", "\r")
+		},
 		"no last newline": func(text string) string { return strings.TrimSuffix(text, "\n") },
 		"one more":        func(text string) string { return text + "\n" },
 		"a mark":          func(text string) string { return "\ufeff" + text },

@@ -48,7 +48,7 @@ func ParsePEM(content []byte) (blocks []Block, err error) {
 		}
 		line += bytes.Count(part, []byte("\n"))
 		if damaged || bytes.Contains(rest, []byte(pemEnd)) { // The latter is a block that has lost its beginning.
-			err = cmp.Or[error](err, &LineError{line - bytes.Count(rest, []byte("\n")), "a PEM block is damaged, incomplete or indented: copy it again, or remove it"})
+			err = cmp.Or[error](err, &LineError{line - bytes.Count(rest, []byte("\n")), "a PEM block is damaged or incomplete, or its lines are indented or end with CR alone: copy it again, or remove it"})
 		}
 	}
 	return blocks, err

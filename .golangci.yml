@@ -61,7 +61,7 @@ linters:
         - G115 # integer conversions: of lengths and counts; sizes from outside are bounded first, and fuzzed
         - G304 # variable paths: the operator names every file
         - G404 # math/rand: for jitter and seeds; keys and nonces come from crypto/rand
-        - G703 # paths from input: those of the operator, and of the cgroup as the kernel names it
+        - G703 # paths from input: those of the operator
     # A scenario is a closure that gets t: it is no helper.
     thelper:
       test: {begin: false}

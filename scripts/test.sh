@@ -88,10 +88,10 @@ use_detector() {
   export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
 }
 
-# sample PACKAGE... prints a pattern for about a fifth of the tests. It goes by the length of a name, so
-# that a new test does not change which others are chosen.
+# sample PACKAGE... prints a pattern for about the first three tests of each package, and about a fifth of the
+# others. That goes by the length of a name, so that a new test does not change which others are chosen.
 sample() {
-  go test "${build_flags[@]}" -vet=off -list '^Test' "$@" | awk '/^Test/ && length % 5 == 0' | paste -sd '|' -
+  go test "${build_flags[@]}" -vet=off -list '^Test' "$@" | awk '/^ok/ { seen = 0 } /^Test/ && (++seen <= 3 || length % 5 == 0)' | paste -sd '|' -
 }
 
 case $mode in

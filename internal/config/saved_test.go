@@ -75,7 +75,7 @@ func TestMessagesNameTheCause(t *testing.T) {
 		text, want string
 		warning    bool
 	}{
-		{"sessions:\n\tfailover_grace: 2s", ":2: not YAML: found character that cannot start any token; usual causes, here or in the next line: a tab", refusal},
+		{"sessions:\n\tfailover_grace: 2s", ":2: not YAML: found character that cannot start any token; usual causes nearby: a tab", refusal},
 		{"sessions:\n  failover_grace: 2s\n\treplica_grace: 2s", ":2: not YAML: found a tab character", refusal},
 		{link("group: *, neighbors: [b]"), "* or ${…} without quotes", refusal},
 		{"%YAML 1.2\n---\nlimits: {}", "%YAML 1.2", refusal},

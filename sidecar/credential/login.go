@@ -130,7 +130,7 @@ func (s Signer) privateKey(ctx context.Context) (key any, err error) {
 	case strings.HasPrefix(s.Key.Algorithm, "HS"):
 		return []byte(input.TrimBOMAndNewline(string(content))), nil
 	}
-	blocks, _ := input.ParsePEM(content) // The error is ignored: without a usable block, the function returns an error that names the accepted formats.
+	blocks, damage := input.ParsePEM(content)
 	for _, block := range blocks {
 		if key, err := x509.ParsePKCS8PrivateKey(block.Bytes); err == nil {
 			return key, nil
@@ -140,5 +140,5 @@ func (s Signer) privateKey(ctx context.Context) (key any, err error) {
 			return key, nil
 		}
 	}
-	return nil, errors.New("accepted is a private key as PEM, or as a JWK with format: jwk")
+	return nil, cmp.Or(damage, errors.New("accepted is a private key as PEM, or as a JWK with format: jwk"))
 }

@@ -3,5 +3,5 @@
 // should not be. Attacks are bounded in connections and time, and go only to replicas that
 // the test has started on 127.0.0.1.
 //
-// "make e2e" runs each attack briefly; "make attack" runs them longer and prints latencies.
+// "make attack" runs them, and prints latencies.
 package attack

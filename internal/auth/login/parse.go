@@ -44,11 +44,14 @@ func (s *keySet) recordSkipped(number int, why error) {
 }
 
 func parseKeys(content []byte, settings config.JWTKey) (keySet, error) {
+	text, err := input.DecodeCredential(content)
 	switch {
+	case err != nil:
+		return keySet{}, err
 	case settings.Format == "jwks":
-		return parseJWKS(input.ToUTF8(content))
+		return parseJWKS(text)
 	case settings.Format == "jwk":
-		key, err := parseJWK(input.ToUTF8(content))
+		key, err := parseJWK(text)
 		return keySet{keys: []jose.JSONWebKey{key}}, err
 	case strings.HasPrefix(settings.Algorithm, "HS"):
 		return parseSecret(content)

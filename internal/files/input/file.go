@@ -156,7 +156,7 @@ func ReadText(ctx context.Context, path string, kind Kind) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if content, err = decodeCredential(content); err != nil {
+	if content, err = DecodeCredential(content); err != nil {
 		return nil, &fs.PathError{Op: "read", Path: path, Err: err}
 	}
 	return content, nil

@@ -117,11 +117,12 @@ func TestNoCertificateIsSkipped(t *testing.T) {
 	}
 	one := string(content)
 	for name, two := range map[string]string{
-		"marks":       input.BOM + one + input.BOM + one,
-		"UTF-16":      string(inUTF16(binary.LittleEndian, input.BOM+one+one)),
-		"no line end": strings.TrimSpace(one) + one,
-		"CRLF":        strings.ReplaceAll(one+one, "\n", "\r\n"),
-		"comments":    "# M\xfcnchen\n" + one + "subject=x\n" + one,
+		"marks":         input.BOM + one + input.BOM + one,
+		"UTF-16":        string(inUTF16(binary.LittleEndian, input.BOM+one+one)),
+		"no line end":   strings.TrimSpace(one) + one,
+		"CRLF":          strings.ReplaceAll(one+one, "\n", "\r\n"),
+		"commented out": one + strings.ReplaceAll("\n"+one, "\n", "\n# ") + "\n" + one,
+		"comments":      "# M\xfcnchen\n" + one + "subject=x\n" + one,
 	} {
 		if got, err := input.ParseCertificates([]byte(two)); len(got) != 2 || err != nil {
 			t.Errorf("%s: %d, %v", name, len(got), err)
@@ -129,18 +130,27 @@ func TestNoCertificateIsSkipped(t *testing.T) {
 	}
 	lines := slices.Collect(strings.Lines(one))
 	for name, bad := range map[string]string{
-		"cut off":      strings.Join(lines[:3], ""),
-		"a lost line":  lines[0] + strings.Join(lines[2:], ""),
-		"not base64":   strings.Replace(one, "MI", "M!", 1),
-		"no beginning": lines[len(lines)-1],
-		"indented":     one[:len(lines[0])] + " " + strings.Join(lines[1:], " "),
-		"trusted":      strings.ReplaceAll(one, "CERT", "TRUSTED CERT"),
+		"cut off":               strings.Join(lines[:3], ""),
+		"a lost line":           lines[0] + strings.Join(lines[2:], ""),
+		"not base64":            strings.Replace(one, "MI", "M!", 1),
+		"no beginning":          lines[len(lines)-1],
+		"indented":              one[:len(lines[0])] + " " + strings.Join(lines[1:], " "),
+		"a commented beginning": "#" + one,
+		"trusted":               strings.ReplaceAll(one, "CERT", "TRUSTED CERT"),
 	} {
 		for _, behind := range []string{"", one} {
-			if _, err := input.ParseCertificates([]byte(one + bad + behind)); !strings.HasPrefix(fmt.Sprint(err), fmt.Sprintf("line %d: ", len(lines)+1)) {
-				t.Errorf("%s: %v", name, err)
+			line := len(lines) + 1
+			if bad[0] == '#' { // Only the block's end shows that it was one.
+				line = 2 * len(lines)
+			}
+			got, err := input.ParseCertificates([]byte(one + bad + behind))
+			if !strings.HasPrefix(fmt.Sprint(err), fmt.Sprintf("line %d: ", line)) || len(got) != 1+len(behind)/len(one) {
+				t.Errorf("%s: %d certificates, %v", name, len(got), err)
 			}
 		}
+	}
+	if _, err := input.ParseCertificates(inUTF16(binary.LittleEndian, one)); !strings.Contains(fmt.Sprint(err), "save it as UTF-8") {
+		t.Errorf("UTF-16 without a mark: %v", err)
 	}
 }
 

@@ -9,13 +9,21 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"slices"
+	"regexp"
 	"strings"
 )
 
 const (
-	pemBegin, pemEnd = "-----BEGIN ", "-----END "
+	pemBegin         = "-----BEGIN "
 	certificateBlock = "CERTIFICATE"
+	damagedBlock     = "a PEM block is damaged or incomplete, or its lines are indented or end with CR alone: copy it again, or remove it"
+)
+
+// These match the marks of a block, but not those in a comment. In a bundle of several files, a block
+// may begin behind a byte order mark, or on the line on which the block before it ends.
+var (
+	pemStart = regexp.MustCompile(`(?m)(?:^|\r|-----)[\t\pZ\x{feff}]*(-----BEGIN )`)
+	pemEnd   = regexp.MustCompile(`(?m)^[\t\pZ]*-----END `)
 )
 
 // Block is a block of a PEM file, and the line on which it begins.
@@ -36,20 +44,27 @@ func IsSkippedBlock(err error) bool { return errors.As(err, new(skippedError)) }
 // ParsePEM returns all blocks of a PEM file. The error names the first damaged block, which pem.Decode
 // would skip silently. The intact blocks are returned even then.
 func ParsePEM(content []byte) (blocks []Block, err error) {
-	line := 1
-	for i, part := range bytes.Split(ToUTF8(content), []byte(pemBegin)) {
-		damaged, rest := false, part
-		if i > 0 {
-			var block *pem.Block
-			if block, rest = pem.Decode(slices.Concat([]byte(pemBegin), part)); block != nil {
-				blocks = append(blocks, Block{block, line})
-			}
-			damaged = block == nil
+	text, err := DecodeCredential(content)
+	if err != nil {
+		return nil, err
+	}
+	line, from := 1, 0
+	for _, next := range append(pemStart.FindAllSubmatchIndex(text, -1), []int{2: len(text)}) {
+		part := text[from:next[2]]
+		block, rest := pem.Decode(part)
+		damagedAt := -1
+		if block != nil {
+			blocks = append(blocks, Block{block, line})
+		} else if bytes.HasPrefix(part, []byte(pemBegin)) {
+			damagedAt = 0
 		}
-		line += bytes.Count(part, []byte("\n"))
-		if damaged || bytes.Contains(rest, []byte(pemEnd)) { // The latter is a block that has lost its beginning.
-			err = cmp.Or[error](err, &LineError{line - bytes.Count(rest, []byte("\n")), "a PEM block is damaged or incomplete, or its lines are indented or end with CR alone: copy it again, or remove it"})
+		if end := pemEnd.FindIndex(rest); end != nil && damagedAt < 0 { // a block that has lost its beginning
+			damagedAt = len(part) - len(rest) + end[0]
 		}
+		if damagedAt >= 0 && err == nil {
+			err = &LineError{line + bytes.Count(part[:damagedAt], []byte("\n")), damagedBlock}
+		}
+		line, from = line+bytes.Count(part, []byte("\n")), next[2]
 	}
 	return blocks, err
 }

@@ -264,7 +264,7 @@ func (r *resolution) referenceContent(node *yaml.Node, path, reference string, w
 	if !ok || !r.countExpansion(node, len(content)) {
 		return "", false
 	}
-	text, err := decodeCredential([]byte(content))
+	text, err := DecodeCredential([]byte(content))
 	if err != nil {
 		r.Fail(node.Line, path, fmt.Sprintf("reference %q: %v", "${"+reference+"}", err))
 		return "", false

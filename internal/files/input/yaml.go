@@ -117,7 +117,7 @@ var libraryError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
 // syntaxError returns an error of the YAML library as a LineError. The library's texts describe its
 // parser, and its line may be the one before the fault, so the usual mistakes follow.
 func syntaxError(err error) error {
-	const usualMistakes = "usual causes, here or in the next line: a tab, the indentation, * or ${…} without quotes, %YAML 1.2"
+	const usualMistakes = "usual causes nearby: a tab, the indentation, a pasted quote or space, a backslash in double quotes, * or ${…} without quotes, %YAML 1.2"
 	parts := libraryError.FindStringSubmatch(err.Error())
 	line, _ := strconv.Atoi(parts[1]) // 0 if the error names no line
 	return &LineError{line, "not YAML: " + parts[2] + "; " + usualMistakes}

@@ -2,7 +2,8 @@
 # bench.sh [NAME[/CASE]] [FLAGS]
 #
 # Runs one benchmark. CASE is a pattern that selects among its cases, and the flags go to "go test".
-# Most take "-before DIR", and then print ratios to the binaries in that folder.
+# With "-before DIR", an absolute path, these also print ratios to the binaries there: scale,
+# followers, idle, links, calls, first and clients.
 #
 #   (no name)    time and memory of the hot paths
 #   scale        what fleets of up to 10,000 nodes cost, and churn

@@ -79,7 +79,7 @@ func TestMessagesNameTheCause(t *testing.T) {
 		{"sessions:\n  failover_grace: 2s\n\treplica_grace: 2s", ":2: not YAML: found a tab character", refusal},
 		{link("group: *, neighbors: [b]"), "* or ${…} without quotes", refusal},
 		{"%YAML 1.2\n---\nlimits: {}", "%YAML 1.2", refusal},
-		{inUTF16("limits: {}"), ":1: not YAML: the control character U+0000: remove it, or save the file as text in UTF-8", refusal},
+		{inUTF16("limits: {}"), ":1: not YAML: a zero byte, as in UTF-32 or in UTF-16 without a byte order mark", refusal},
 		{withUsers("{a: '${file:" + savedFile(t, inUTF16("pass")) + "}'}"), "UTF-16 without a byte order mark", refusal},
 		{"x:" + strings.Repeat("\r- 1", 1<<19), "more than 500000 lines and entries", refusal},
 		{"\n# M\xfcnchen", ":2: not YAML: a byte that is not UTF-8", refusal},

@@ -17,6 +17,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func inUTF16(order binary.AppendByteOrder, text string) (wide []byte) {
@@ -47,6 +48,39 @@ func TestTextConvertsOnlyText(t *testing.T) {
 	for _, wide := range [][]byte{utf32, inUTF16(binary.LittleEndian, text), inUTF16(binary.BigEndian, text)} {
 		if got, err := read(wide); !strings.Contains(fmt.Sprint(err), "save it as UTF-8") {
 			t.Errorf("%q became %q, %v", wide, got, err)
+		}
+	}
+}
+
+func TestACredentialLosesEveryLeadingMark(t *testing.T) {
+	ctx := input.WithStdin(t.Context(), strings.NewReader(input.BOM+input.BOM+"token"))
+	if got, err := input.ReadText(ctx, input.Stdin, input.Token); string(got) != "token" || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestAWrongEncodingIsReportedWithTheFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "token")
+	must.Succeed(t, os.WriteFile(path, inUTF16(binary.LittleEndian, "token"), 0o600))
+	if _, err := input.ReadText(t.Context(), path, input.Token); !strings.Contains(fmt.Sprint(err), path+": it looks like UTF-32") {
+		t.Error(err)
+	}
+}
+
+func TestVariantsOfASecretInUTF16HaveItsText(t *testing.T) {
+	variants := input.SecretVariants(inUTF16(binary.LittleEndian, input.BOM+"secret\r\n"), 1)
+	if !slices.ContainsFunc(variants, func(variant []byte) bool { return string(variant) == "secret" }) {
+		t.Errorf("%q", variants)
+	}
+}
+
+func TestEachLineEndingCountsOnce(t *testing.T) {
+	const limit = 20_000
+	for _, end := range []string{"\n", "\r\n", "\r"} {
+		for lines, refused := range map[int]bool{limit: false, limit + 1: true} {
+			if _, err := input.ParseYAML([]byte(strings.Repeat("- a"+end, lines)), input.Settings); (err != nil) != refused {
+				t.Errorf("%d lines that end with %q: %v", lines, end, err)
+			}
 		}
 	}
 }
@@ -138,15 +172,21 @@ func TestNoCertificateIsSkipped(t *testing.T) {
 		"a commented beginning": "#" + one,
 		"trusted":               strings.ReplaceAll(one, "CERT", "TRUSTED CERT"),
 	} {
-		for _, behind := range []string{"", one} {
+		for _, behind := range []string{"", one, one + bad} {
 			line := len(lines) + 1
 			if bad[0] == '#' { // Only the block's end shows that it was one.
 				line = 2 * len(lines)
 			}
 			got, err := input.ParseCertificates([]byte(one + bad + behind))
-			if !strings.HasPrefix(fmt.Sprint(err), fmt.Sprintf("line %d: ", line)) || len(got) != 1+len(behind)/len(one) {
+			if !strings.HasPrefix(fmt.Sprint(err), fmt.Sprintf("line %d: ", line)) || len(got) != 1+min(len(behind), 1) {
 				t.Errorf("%s: %d certificates, %v", name, len(got), err)
 			}
+		}
+	}
+	wide := string(inUTF16(binary.LittleEndian, input.BOM+one))
+	for _, mixed := range []string{one + one + wide, wide + one + one} {
+		if _, err := input.ParseCertificates([]byte(mixed)); !strings.Contains(fmt.Sprint(err), "as UTF-8") {
+			t.Errorf("a bundle in two encodings: %v", err)
 		}
 	}
 	if _, err := input.ParseCertificates(inUTF16(binary.LittleEndian, one)); !strings.Contains(fmt.Sprint(err), "save it as UTF-8") {

@@ -66,6 +66,10 @@ func ParsePEM(content []byte) (blocks []Block, err error) {
 		}
 		line, from = line+bytes.Count(part, []byte("\n")), next[2]
 	}
+	// A part in UTF-16 leaves zero bytes, and one in UTF-8 does not survive the decoding of UTF-16.
+	if len(blocks) > 0 && (bytes.Contains(text, []byte{0}) || bytes.Count(text, []byte(pemBegin)) < bytes.Count(content, []byte(pemBegin))) {
+		err = &LineError{Text: "parts of it are in another encoding, so their PEM blocks cannot be read: save each part as UTF-8"}
+	}
 	return blocks, err
 }
 

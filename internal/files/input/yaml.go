@@ -104,8 +104,10 @@ func checkCharacters(text string) error {
 			line++
 		case r == utf8.RuneError && !strings.HasPrefix(text[at:], string(utf8.RuneError)):
 			return &LineError{line, "not YAML: a byte that is not UTF-8, as from Windows-1252: save the file as UTF-8"}
+		case r == 0:
+			return &LineError{line, "not YAML: a zero byte, as in UTF-32 or in UTF-16 without a byte order mark: save the file as UTF-8"}
 		case unicode.IsControl(r) && r != '\t' && r != '\r' && r != '\u0085':
-			return &LineError{line, fmt.Sprintf("not YAML: the control character %U: remove it, or save the file as text in UTF-8", r)}
+			return &LineError{line, fmt.Sprintf("not YAML: the control character %U: remove it, and check that this is a text file", r)}
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/slim-cp/slim-cp/internal/network/budget"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // TestMemoryIsShared: one owner cannot have what others need.
@@ -34,6 +35,29 @@ func TestMemoryIsShared(t *testing.T) {
 	}
 	if _, ok := m.TryAcquire("a", 50); !ok {
 		t.Error("what was given back is not there")
+	}
+}
+
+// TestMemoryOfAnOwnerIsUsable: an owner may have all of its share, and no byte more.
+func TestMemoryOfAnOwnerIsUsable(t *testing.T) {
+	m := budget.NewMemory(100, 60)
+	if _, ok := m.TryAcquire("a", 60); !ok {
+		t.Error("an owner cannot have its share")
+	}
+	if _, ok := m.TryAcquire("a", 1); ok {
+		t.Error("an owner has more than its share")
+	}
+}
+
+// TestMemoryIsGivenBackOnce: a second release does not free what another caller holds.
+func TestMemoryIsGivenBackOnce(t *testing.T) {
+	m := budget.NewMemory(100, 100)
+	must.Value(m.Acquire(t.Context(), 50))
+	release := must.Value(m.Acquire(t.Context(), 50))
+	release()
+	release()
+	if used := m.Used(); used != 50 {
+		t.Errorf("%d bytes are used, want 50", used)
 	}
 }
 

@@ -25,3 +25,26 @@ func TestWaitEndsWithTheConditionOrTheTimeout(t *testing.T) {
 		}
 	})
 }
+
+// fatalRecorder records a failure instead of ending the test.
+type fatalRecorder struct {
+	testing.TB
+	failed bool
+}
+
+func (r *fatalRecorder) Fatal(...any)          { r.failed = true }
+func (r *fatalRecorder) Fatalf(string, ...any) { r.failed = true }
+
+func TestOnlyAWaitInVainEndsTheTest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wait := must.Wait{Timeout: time.Minute, Interval: time.Second}
+		for _, err := range []error{nil, io.EOF} {
+			untilTrue, untilNoError := &fatalRecorder{TB: t}, &fatalRecorder{TB: t}
+			wait.UntilTrue(untilTrue, "no error", func() bool { return err == nil })
+			wait.UntilNoError(untilNoError, func() error { return err })
+			if want := err != nil; untilTrue.failed != want || untilNoError.failed != want {
+				t.Errorf("with the error %v, UntilTrue failed: %v, UntilNoError failed: %v", err, untilTrue.failed, untilNoError.failed)
+			}
+		}
+	})
+}

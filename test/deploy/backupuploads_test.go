@@ -82,16 +82,21 @@ grep -aq s3://my-bucket/prod bundle
 slim-cp cluster status -o json > status.json
 refuses "" grep -alE '(FIRST|UNKNOWN|SECOND)_(ID|SECRET)' bundle status.json cp-?.log`
 
-// undoneRestore restores an old state twice. The leader's file undoes the first restore, and its upload the second.
+// undoneRestore restores an old state twice, which takes a later setting and keeps the later secrets.
+// The leader's file undoes the first restore, and its upload the second.
 const undoneRestore = `
 oldest=$(slim-cp snapshot list -o name s3://my-bucket/prod | sed -n 1p)
+slim-cp topology show | sed 's/departure_grace: .*/departure_grace: 17m/' > later.yaml
+slim-cp topology apply later.yaml
 for place in '/[^ ]*/saved/before-restore-[^ ]*\.snapshot' 's3://[^ ]*\.before-restore\.snapshot'; do
-  prints "takes the secrets from these groups: paris, rome" slim-cp snapshot restore "$oldest"
+  prints "secrets: 3" slim-cp snapshot restore "$oldest"
   replaced=$(grep -o "$place" <<< "$output")
   await slim-cp snapshot inspect "$replaced"
   slim-cp cluster status --wait
+  refuses "" sh -c 'slim-cp topology show | grep 17m'
   prints "secrets: 3" slim-cp snapshot restore "$replaced"
   slim-cp cluster status --wait
+  prints 17m slim-cp topology show
 done
 prints before-restore- sh -c 'for saved in machines/*/var/lib/slim-cp/saved; do slim-cp snapshot archive $saved | tar -t; done'
 await newest_has "secrets: 3"`

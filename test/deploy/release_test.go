@@ -34,7 +34,7 @@ func TestReleaseFiles(t *testing.T) {
 	base, packagedChart := filepath.Join(release, artifact), "slim-cp-"+version+".tgz"
 	wantText(t, run(t, "env", "--chdir", release, "sha256sum", "--check", "--strict", "SHA256SUMS"),
 		artifact+".tar.gz: OK", artifact+".deb: OK", artifact+".spdx.json: OK", packagedChart+": OK")
-	wantText(t, run(t, "helm", "template", filepath.Join(release, packagedChart), "--set", "networkPolicy.enabled=true"), `image: "slim-cp:`+version+`"`)
+	wantText(t, run(t, "helm", "template", filepath.Join(release, packagedChart), "--set", "networkPolicy.enabled=true,config.topology.registration_auth.type=none"), `image: "slim-cp:`+version+`"`)
 
 	wantText(t, read(t, release, "SHA256SUMS"), "slim-site-"+version+".tgz")
 	wantText(t, run(t, "helm", "template", filepath.Join(release, "slim-site-"+version+".tgz"), "--set", "group=a"), `image: "slim-cp:`+version+`"`)

@@ -86,7 +86,7 @@ func (c memoryCase) overfill(t *testing.T, r *process.Replica) (capacity int) {
 		if r.Exited() || time.Now().After(deadline) {
 			t.Fatalf("the replica has ended: %v; status said:\n%s", r.Exited(), said)
 		}
-		exitCode, said, _ = r.Operate(t, "status", "-o", "wide")
+		exitCode, said, _ = r.Operate(t, "status", "--strict=false", "-o", "wide")
 	}
 	if all := fmt.Sprintf("%[1]d of %[1]d nodes connected", c.groups*c.nodes); !strings.Contains(said, all) {
 		t.Errorf("status says:\n%s", said)

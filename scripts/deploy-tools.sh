@@ -16,7 +16,7 @@
 set -euo pipefail
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/slim-cp
-nfpm_version=v2.48.0
+nfpm_version=v2.49.1
 PATH=$PATH:/usr/sbin:/sbin
 
 fail() { echo "deploy-tools.sh: $*" >&2; exit 1; }

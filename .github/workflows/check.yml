@@ -19,7 +19,14 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - if: matrix.target == 'lint'
+        uses: actions/setup-node@v5
+        with:
+          node-version-file: scripts/lint/package.json
       - if: matrix.target == 'lint'
         run: sudo apt-get update && sudo apt-get install -y protobuf-compiler libprotobuf-dev shellcheck
       # Ubuntu denies user namespaces by default, and compat would skip the tests that need one.

@@ -48,7 +48,7 @@ async def connect(name: str, node: str) -> tuple[slim.App, int]:
     try:
         # Without a limit, the library would wait for a node for ever.
         connection = await asyncio.wait_for(service.connect_async(client_config(node)), 20)
-    except asyncio.TimeoutError:  # noqa: UP041 (in Python 3.10 this is no TimeoutError)
+    except TimeoutError:
         sys.exit(f"No node answers at {node}. Start two_sites.py first.")
     app = service.create_app_with_secret(name_of(name), SECRET)
     await in_time(app.subscribe_async(name_of(name), connection))  # The node announces the name to slim-cp.

@@ -28,7 +28,7 @@ types() {
 check '.*\.sh' shellcheck --external-sources --source-path=SCRIPTDIR
 check '.*\.m?js' eslint --config $here/eslint.config.js --max-warnings 0
 check 'northbound/console/web/.*\.m?js' types
-check '.*\.py' ruff check --no-cache --quiet
+check '.*\.py' ruff check --no-cache --quiet --target-version py314 # The SDK's examples run with 3.14.
 # The packages of A2A and of agntcy-app-sdk are too large to install for this, so their types count as unknown.
 check 'docs/examples/.*\.py' mypy --strict --ignore-missing-imports --allow-subclassing-any --cache-dir /dev/null --no-error-summary
 exit $status

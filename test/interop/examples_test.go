@@ -47,7 +47,7 @@ func TestSDKExample(t *testing.T) {
 	// Offline, uv succeeds only if the page names the version that is installed.
 	const installed = `mkdir sdk; ln -s "$VENV/../sdk/venv" sdk/venv; export UV_OFFLINE=1 UV_NO_CACHE=1`
 	blocks := page.Section(t, "applications.md", "Use agntcy-app-sdk")
-	blocks[0].Text = strings.Replace(blocks[0].Text, "python3.12 -m venv sdk/venv", installed, 1)
+	blocks[0].Text = strings.Replace(blocks[0].Text, "python3.14 -m venv sdk/venv", installed, 1)
 	blocks[0].Text += "rm -f \"$TMPDIR\"/uv-*.lock\n" // It would count as a file that the fleet has left.
 	pasteBesideTwoSites(t, "test/interop/venv", blocks)
 }

@@ -82,7 +82,7 @@ use_detector() {
   # updateLastAppended reads a peer's id without the lock under which startStopReplication
   # writes the same id again when the peer's address changes.
   build_flags=(-race -gcflags=github.com/hashicorp/raft=-race=false)
-  # The detector of Go 1.26 crashes when two timers of a synctest bubble fire in parallel (golang/go#78156).
+  # The detector can crash when two timers of a synctest bubble fire in parallel (golang/go#78156).
   flags=(-cpu 1 -parallel 2 ${flags[@]+"${flags[@]}"})
   # A binary with the detector would sleep for a second before it exits.
   export GORACE="atexit_sleep_ms=0 ${GORACE:-}"

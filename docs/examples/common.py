@@ -56,7 +56,7 @@ async def connect(name: str, node: str) -> tuple[slim.App, int]:
 
 
 async def in_time(wait: Awaitable[Result]) -> Result:
-    """Ends a wait with asyncio.TimeoutError, since the library can wait for ever after a lost message."""
+    """Ends a wait with TimeoutError, since the library can wait for ever after a lost message."""
     return await asyncio.wait_for(wait, TIMEOUT_SECONDS)
 
 
@@ -65,7 +65,7 @@ async def first_call(call: Callable[[], Awaitable[Result]]) -> Result:
     while True:
         try:
             return await in_time(call())
-        except (asyncio.TimeoutError, slim.SlimError, slim.RpcError) as error:  # noqa: UP041 (as in connect)
+        except (TimeoutError, slim.SlimError, slim.RpcError) as error:
             print(f"No answer yet, trying again: {str(error) or 'timed out'}", file=sys.stderr)
             await asyncio.sleep(1)
 

@@ -26,7 +26,7 @@ async def serve(session: slim.Session) -> None:
     async for question in messages(session):
         # A thread keeps a slow answer from blocking the event loop.
         reply = await asyncio.to_thread(answer_or_error, question)
-        with contextlib.suppress(asyncio.TimeoutError, slim.SlimError):  # The caller may be gone, or may ask again.
+        with contextlib.suppress(TimeoutError, slim.SlimError):  # The caller may be gone, or may ask again.
             await in_time(session.publish_and_wait_async(reply.encode(), None, None))
 
 

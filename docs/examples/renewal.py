@@ -42,5 +42,5 @@ class Renewing(Generic[Handle]):
         handle, self._handle = self._handle, None
         if handle is not None:
             # After an idle hour the token has expired, and the other side no longer answers.
-            with contextlib.suppress(asyncio.TimeoutError, slim.SlimError, slim.RpcError):
+            with contextlib.suppress(TimeoutError, slim.SlimError, slim.RpcError):
                 await asyncio.wait_for(self._close(handle), CLOSE_TIMEOUT_SECONDS)

@@ -15,7 +15,7 @@ import (
 
 // Callers come, wait, give up and go in any order: the bounds hold, nobody who
 // is patient is forgotten, and nothing stays taken. It needs no bubble, and the
-// race detector of Go 1.26 sometimes crashes over a hundred of them.
+// race detector sometimes crashes over a hundred of them.
 // This guards against the fault in istio/istio#35263, firezone/firezone#11493.
 func TestAdmissionHoldsItsBounds(t *testing.T) {
 	type caller struct {

@@ -8,7 +8,6 @@ import sys
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from datetime import timedelta
-from typing import TypeVar
 
 import slim_bindings as slim
 
@@ -19,8 +18,6 @@ PARIS = os.environ.get("SLIM_NODE", "http://127.0.0.1:14002")
 SECRET = os.environ.get("SLIM_SECRET", "a secret that only these examples should use")
 # This is longer than all retries of a message take.
 TIMEOUT_SECONDS = 30
-
-Result = TypeVar("Result")
 
 
 def name_of(text: str) -> slim.Name:
@@ -55,12 +52,12 @@ async def connect(name: str, node: str) -> tuple[slim.App, int]:
     return app, connection
 
 
-async def in_time(wait: Awaitable[Result]) -> Result:
+async def in_time[Result](wait: Awaitable[Result]) -> Result:
     """Ends a wait with TimeoutError, since the library can wait for ever after a lost message."""
     return await asyncio.wait_for(wait, TIMEOUT_SECONDS)
 
 
-async def first_call(call: Callable[[], Awaitable[Result]]) -> Result:
+async def first_call[Result](call: Callable[[], Awaitable[Result]]) -> Result:
     """Repeats a call until it succeeds. The agent may not run yet, and a longer deadline would not help then."""
     while True:
         try:

@@ -8,7 +8,6 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Awaitable, Callable
-from typing import Generic, TypeVar
 
 import slim_bindings as slim
 
@@ -16,10 +15,8 @@ import slim_bindings as slim
 RENEW_AFTER_SECONDS = 45 * 60
 CLOSE_TIMEOUT_SECONDS = 5
 
-Handle = TypeVar("Handle")
 
-
-class Renewing(Generic[Handle]):
+class Renewing[Handle]:
     """Ask for the current handle before each use. It serves one task, since a renewal closes the old handle."""
 
     def __init__(self, create: Callable[[], Awaitable[Handle]], close: Callable[[Handle], Awaitable[None]]) -> None:

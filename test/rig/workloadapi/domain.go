@@ -119,7 +119,7 @@ func (d *Domain) Token(path string, lifetime time.Duration, audiences ...string)
 // keys are those of tokens, as a JWKS document.
 func (d *Domain) keys() []byte {
 	document, err := json.Marshal(map[string][]any{"keys": {
-		map[string]string{"kty": "AKP", "alg": "ML-DSA-44", "kid": "unknown", "use": "jwt-svid", "pub": "AA"}, // Readers must skip it.
+		map[string]string{"kty": "future", "kid": "unknown", "use": "jwt-svid", "pub": "AA"}, // Readers must skip it.
 		jose.JSONWebKey{Key: d.key.Public(), KeyID: d.name, Use: "jwt-svid"},
 	}})
 	if err != nil {

@@ -82,6 +82,8 @@ use_detector() {
   # updateLastAppended reads a peer's id without the lock under which startStopReplication
   # writes the same id again when the peer's address changes.
   build_flags=(-race -gcflags=github.com/hashicorp/raft=-race=false)
+  # That code would then allocate through calls that the detector does not see, and get false reports.
+  export GOEXPERIMENT=nosizespecializedmalloc
   # The detector can crash when two timers of a synctest bubble fire in parallel (golang/go#78156).
   flags=(-cpu 1 -parallel 2 ${flags[@]+"${flags[@]}"})
   # A binary with the detector would sleep for a second before it exits.

@@ -12,8 +12,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/health"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sleep"
+
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -152,7 +154,7 @@ func findDiverged(states []memberHash, members []MemberStatus) (diverged []membe
 	if !slices.ContainsFunc(states, func(state memberHash) bool { return !bytes.Equal(state.hash, states[0].hash) }) {
 		return nil, ""
 	}
-	voters, _ := countVoters(members, func(MemberStatus) bool { return true })
+	voters, _ := health.CountVoters(members, func(MemberStatus) bool { return true })
 	var right []byte
 	agreeing := map[string]int{} // voters, by hash
 	for _, state := range states {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/health"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/fsm"
 )
@@ -34,11 +35,7 @@ func (s *raftSettings) reload(change func(*raft.ReloadableConfig)) error {
 }
 
 // Member is a replica in Raft's configuration.
-type Member struct {
-	ReplicaID string
-	Address   string
-	Voter     bool
-}
+type Member = health.Member
 
 func (c consensus) members() []Member { return membersOf(c.GetConfiguration().Configuration()) }
 

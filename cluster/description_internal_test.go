@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/health"
+
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -19,8 +21,8 @@ func TestDescriptionsAreBounded(t *testing.T) {
 	}
 	description.Hashes = append(description.Hashes, &slimcppb.StateHash{Hash: make([]byte, 1<<20)})
 	shortenDescription(description)
-	member := memberStatus(Member{ReplicaID: "b-00000001"}, description)
-	for _, text := range []string{member.reportedProblem, member.Corruption, member.DiskProblem, member.FirstCertificate.Listener, member.FirstCertificate.Subject} {
+	member := health.FromDescription(Member{ReplicaID: "b-00000001"}, description)
+	for _, text := range []string{member.ReportedProblem, member.Corruption, member.DiskProblem, member.FirstCertificate.Listener, member.FirstCertificate.Subject} {
 		if len(text) > 3000 || strings.Contains(text, "\x1b") {
 			t.Errorf("%d bytes are kept: %.20q", len(text), text)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/election"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -25,7 +26,7 @@ func (r *Replica) newEarlyElections(
 		ID: r.ReplicaID(), Timeout: r.options.Timings.Heartbeat, Logger: r.logger,
 		Raft: electionRaft{
 			Candidacy: candidacy, raft: r.raft, gate: p.gate, dir: r.dir,
-			draining: &r.statusSources.draining, writeTimes: &r.statusSources.writeTimes,
+			draining: &r.draining, writeTimes: &r.dir.Log.Disk.Times,
 		},
 		Peers: electionPeers{port: p, extendElection: extendElection},
 	})
@@ -34,7 +35,7 @@ func (r *Replica) newEarlyElections(
 		return early
 	}
 	p.Register(func(server grpc.ServiceRegistrar) {
-		slimcppb.RegisterElectionServiceServer(server, electionService{earlyElections: early, writeTimes: &r.statusSources.writeTimes})
+		slimcppb.RegisterElectionServiceServer(server, electionService{earlyElections: early, writeTimes: &r.dir.Log.Disk.Times})
 	})
 	return early
 }
@@ -46,14 +47,14 @@ type electionRaft struct {
 	gate       *raftnet.Gate
 	dir        *datadir.Dir
 	draining   *atomic.Bool
-	writeTimes *logWriteTimes
+	writeTimes *raftlog.WriteTimes
 }
 
 func (v electionRaft) State() election.State {
 	if v.gate.CheckTakesPart() != nil {
 		return election.State{} // A replica that takes no part in Raft counts as down.
 	}
-	state := election.State{Term: v.raft.CurrentTerm(), Leader: v.raft.leaderID(), SlowDisk: v.writeTimes.latest() >= slowWrite}
+	state := election.State{Term: v.raft.CurrentTerm(), Leader: v.raft.leaderID(), SlowDisk: v.writeTimes.Latest() >= raftlog.SlowWrite}
 	state.LastIndex, state.LastTerm = v.gate.LastEntry()
 	state.FitToLead = v.raft.ReloadableConfig().HeartbeatTimeout != neverTimeout && v.dir.CorruptionReason() == "" && !v.draining.Load()
 	for _, voter := range v.raft.voters() {
@@ -106,10 +107,10 @@ func keepVotersConnected(ctx context.Context, library consensus, network *rpcnet
 type electionService struct {
 	slimcppb.UnimplementedElectionServiceServer
 	earlyElections *election.Early
-	writeTimes     *logWriteTimes
+	writeTimes     *raftlog.WriteTimes
 }
 
 func (s electionService) MayStand(ctx context.Context, request *slimcppb.MayStandRequest) (*slimcppb.MayStandResponse, error) {
 	agreed := s.earlyElections.AgreesToCandidate(ctx, CallerReplica(ctx), request)
-	return &slimcppb.MayStandResponse{Agreed: agreed, WriteMicros: s.writeTimes.latest().Microseconds()}, nil
+	return &slimcppb.MayStandResponse{Agreed: agreed, WriteMicros: s.writeTimes.Latest().Microseconds()}, nil
 }

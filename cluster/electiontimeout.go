@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 const (
@@ -23,7 +25,7 @@ const (
 // there, the election gets twice their sum: 820 ms instead of 500. On healthy disks nothing changes.
 type electionExtender struct {
 	leaderWatch *leaderWatch
-	writeTimes  *logWriteTimes
+	writeTimes  *raftlog.WriteTimes
 	settings    *raftSettings
 	timings     Timings
 
@@ -46,7 +48,7 @@ func neededElectionTimeout(usual, ownWrite, voterWrite time.Duration, lostTerms 
 func (e *electionExtender) extend(voterWrite time.Duration) {
 	term := e.settings.library.CurrentTerm()
 	lostTerms := term - min(term, e.leaderWatch.lastLeaderTerm.Load())
-	needed := neededElectionTimeout(e.timings.Election, e.writeTimes.latest(), min(voterWrite, maxElectionTimeout), lostTerms)
+	needed := neededElectionTimeout(e.timings.Election, e.writeTimes.Latest(), min(voterWrite, maxElectionTimeout), lostTerms)
 	if needed == e.timings.Election {
 		return
 	}

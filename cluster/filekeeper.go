@@ -19,7 +19,6 @@ const fileCheckPeriod = 2 * time.Second
 type fileKeeper struct {
 	dir                   *datadir.Dir
 	life                  *lifetime
-	writeFailures         *logWriteFailures
 	repairKeys            func() error // nil for a lone replica, which has no membership keys
 	takeSnapshot          func(context.Context) error
 	logger, limitedLogger hclog.Logger
@@ -49,8 +48,9 @@ func (k *fileKeeper) checkLog() bool {
 	case errors.Is(err, ErrStoreFailed):
 		k.life.fail(err)
 	case err != nil && !k.logIsGone:
-		k.logger.Error("this replica takes no part in Raft, since its log is gone", "error", err)
-		k.writeFailures.recordResult(err)
+		k.logger.Error("this replica takes no part in Raft without its log: check the disk, or put the file back; "+
+			`unless a majority still works, run "slim-cp snapshot save --stale FILE" before it stops`, "error", err)
+		k.dir.Log.Disk.RecordWrite(err)
 	case err == nil && k.logIsGone:
 		k.logger.Info("the log is back")
 	}

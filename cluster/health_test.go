@@ -202,7 +202,7 @@ func TestReplicaThatDoesNotServeIsNoReserve(t *testing.T) {
 		a, c := e.replicas["a"], e.replicas["c"]
 		eventually(t, "one may fail", func() bool { return a.Status(t.Context()).FailureTolerance == 1 })
 		var serves atomic.Bool
-		c.ReportServing(serves.Load)
+		c.CompleteDescriptionWith(func(d *slimcppb.ReplicaDescription) { d.Ready = new(d.GetReady() && serves.Load()) })
 		status := a.Status(t.Context())
 		if status.FailureTolerance != 0 {
 			t.Errorf("%d may fail while one does not serve", status.FailureTolerance)
@@ -289,8 +289,8 @@ func TestStatusHasTheCountersOfEachReplica(t *testing.T) {
 		e := newEnsemble(t)
 		e.form("a", "b", "c")
 		b := e.replicas["b"]
-		b.ReportPorts(func() *slimcppb.PortCounters {
-			return &slimcppb.PortCounters{Nodes: &slimcppb.ConnectionCounters{ClosedIdle: 3}}
+		b.CompleteDescriptionWith(func(d *slimcppb.ReplicaDescription) {
+			d.Ports = &slimcppb.PortCounters{Nodes: &slimcppb.ConnectionCounters{ClosedIdle: 3}}
 		})
 		for _, asked := range []string{"a", "b"} {
 			for _, member := range e.replicas[asked].Status(t.Context()).Members {

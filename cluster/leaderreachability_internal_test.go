@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/health"
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
@@ -40,7 +41,7 @@ func TestMissedLeader(t *testing.T) {
 		"called":                              {ticks(10, check{leader: "a", callable: true}), false},
 		"called once in between":              {append(append(ticks(5, missing), ticks(1, check{leader: "a", callable: true})...), ticks(4, missing)...), false},
 		"called since":                        {append(ticks(6, missing), ticks(1, check{leader: "a", callable: true})...), false},
-		"not heard":                           {ticks(10, check{leader: "a", silent: maxHealthyContact}), false},
+		"not heard":                           {ticks(10, check{leader: "a", silent: health.MaxContact}), false},
 		"nobody leads":                        {ticks(10, check{}), false},
 		"this one leads":                      {ticks(10, check{leader: "own"}), false},
 		"two leaders":                         {append(ticks(5, missing), ticks(4, check{leader: "b"})...), false},
@@ -73,7 +74,7 @@ func TestMissesIsOfOneLeader(t *testing.T) {
 // A leader hands over when most voters miss it, and not another one.
 func TestMostVotersMissTheLeader(t *testing.T) {
 	member := func(voter, misses bool, follows string) MemberStatus {
-		status := MemberStatus{cannotCallLeader: misses, leaderID: follows}
+		status := MemberStatus{CannotCallLeader: misses, LeaderID: follows}
 		status.Voter = voter
 		return status
 	}
@@ -119,7 +120,7 @@ func TestMissedLeaderHandsOverOnceAtATime(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &autopilotDelegate{membership: replica.memberChanges.(*membership), ctx: ctx}
-	missing := MemberStatus{Member: Member{ReplicaID: "b", Voter: true}, leaderID: replica.ReplicaID(), cannotCallLeader: true}
+	missing := MemberStatus{Member: Member{ReplicaID: "b", Voter: true}, LeaderID: replica.ReplicaID(), CannotCallLeader: true}
 	p.transferIfLeaderUnreachable([]MemberStatus{missing})
 	p.transferIfLeaderUnreachable([]MemberStatus{missing})
 	replica.changeLock.unlock()

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/trust"
@@ -46,7 +47,7 @@ type membership struct {
 	network               *rpcnet.Network
 	dials                 *dialMonitor
 	reloadRaft            func(change func(*raft.ReloadableConfig)) error
-	writeTimes            *logWriteTimes
+	writeTimes            *raftlog.WriteTimes
 	options               Options
 	bootID                string
 	logger, limitedLogger hclog.Logger

@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Replica is one Raft replica, alone or in a cluster. All methods are safe for concurrent use. It owns
@@ -32,11 +33,12 @@ type Replica struct {
 	changeLock    *changeLock
 	certificates  trust.Certificates
 	raftSettings  raftSettings
-	writeFailures logWriteFailures
 	dials         dialMonitor
 	stateHashes   stateHashes
-	statusSources statusSources
+	draining      atomic.Bool
 	joinObstacles atomic.Pointer[joinObstacles]
+
+	completeDescription atomic.Pointer[func(*slimcppb.ReplicaDescription)]
 
 	// These parts need Raft.
 	raft          consensus

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 func TestTheElectionTimeoutThatIsNeeded(t *testing.T) {
@@ -44,7 +46,7 @@ func loneCandidate(t *testing.T) (*electionExtender, *raft.Raft) {
 	}
 	synctest.Wait()
 	extender := &electionExtender{
-		leaderWatch: &leaderWatch{}, writeTimes: &logWriteTimes{}, settings: &raftSettings{library: library},
+		leaderWatch: &leaderWatch{}, writeTimes: &raftlog.WriteTimes{}, settings: &raftSettings{library: library},
 		timings: Timings{Heartbeat: time.Second, Election: time.Second},
 	}
 	extender.leaderWatch.lastLeaderTerm.Store(1 << 20) // No term counts as lost.
@@ -90,7 +92,7 @@ func TestTheSuccessorsOfASlowLeader(t *testing.T) {
 		want string
 	}{{20 * ms, 10 * ms, "cb"}, {10 * ms, 300 * ms, "b"}, {300 * ms, 300 * ms, ""}, {10 * ms, 600 * ms, ""}, {10 * ms, unknown, ""}} {
 		voter := func(id string, write time.Duration) MemberStatus {
-			return MemberStatus{Member: Member{ReplicaID: id, Voter: true}, Leader: id == "a", writeTime: write}
+			return MemberStatus{Member: Member{ReplicaID: id, Voter: true}, Leader: id == "a", WriteTime: write}
 		}
 		got := ""
 		for _, member := range fastSuccessors([]MemberStatus{voter("a", 2*time.Second), voter("b", c.b), voter("c", c.c)}, 2*time.Second, 0) {
@@ -100,16 +102,4 @@ func TestTheSuccessorsOfASlowLeader(t *testing.T) {
 			t.Errorf("with writes of %s and %s: %q, want %q", c.b, c.c, got, c.want)
 		}
 	}
-}
-
-func TestWriteTimesIncludeTheWriteUnderWay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var times logWriteTimes
-		_ = times.measure(0, func() error {
-			if <-time.After(3 * time.Second); times.latest() != 3*time.Second {
-				t.Errorf("the latest write takes %s", times.latest())
-			}
-			return nil
-		})
-	})
 }

@@ -307,7 +307,7 @@ func TestTheStatusOfASlowFollower(t *testing.T) {
 			defer c.keepWriting("a")()
 			bubble.PassAndSettle(10 * time.Second)
 			status := c.replicas["b"].Status(t.Context())
-			problem, note := memberOf(t, status, c.replicas["c"].ReplicaID()).Problem, c.replicas["c"].DiskNote()
+			problem, note := memberOf(t, status, c.replicas["c"].ReplicaID()).Problem, strings.Join(c.replicas["c"].Notes(), "")
 			if (note != "") != want.noted || status.FailureTolerance != want.tolerance || strings.Contains(problem, "too slow") != (want.tolerance == 0) {
 				t.Errorf("with syncs of %s: the note is %q, the problem %q, the tolerance %d", sync, note, problem, status.FailureTolerance)
 			}

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/health"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 const (
@@ -21,10 +24,10 @@ const (
 // ones. Every change waits for the leader's disk, but not for that of one follower. A follower
 // writes the same entries as its leader, so both times are current.
 func (p *autopilotDelegate) transferIfDiskSlow(members []MemberStatus) {
-	if min(p.writeTimes.slowFor(), time.Since(p.startedAt)) < slowLeaderAfter || !p.mayTryHandOver() {
+	if min(p.writeTimes.SlowFor(), time.Since(p.startedAt)) < slowLeaderAfter || !p.mayTryHandOver() {
 		return
 	}
-	own := p.writeTimes.latest()
+	own := p.writeTimes.Latest()
 	targets := fastSuccessors(members, own, p.raft.LastIndex())
 	if len(targets) == 0 {
 		return
@@ -62,14 +65,14 @@ func (p *autopilotDelegate) mayTryHandOver() bool {
 // and does not count.
 func fastSuccessors(members []MemberStatus, leaderWrite time.Duration, lastIndex uint64) []MemberStatus {
 	isFaster := func(m MemberStatus) bool {
-		return !m.Leader && m.writeTime >= 0 && m.writeTime < leaderWrite/minWriteSpeedup && m.whyCannotLead(lastIndex) == ""
+		return !m.Leader && m.WriteTime >= 0 && m.WriteTime < leaderWrite/minWriteSpeedup && m.WhyCannotLead(lastIndex) == ""
 	}
-	if voters, faster := countVoters(members, isFaster); faster <= voters/2 {
+	if voters, faster := health.CountVoters(members, isFaster); faster <= voters/2 {
 		return nil
 	}
 	fast := slices.DeleteFunc(slices.Clone(members), func(m MemberStatus) bool {
-		return !isFaster(m) || m.writeTime >= slowWrite || m.isCutFromAVoter(members)
+		return !isFaster(m) || m.WriteTime >= raftlog.SlowWrite || m.IsCutFromAVoter(members)
 	})
-	slices.SortStableFunc(fast, func(a, b MemberStatus) int { return cmp.Compare(a.writeTime, b.writeTime) })
+	slices.SortStableFunc(fast, func(a, b MemberStatus) int { return cmp.Compare(a.WriteTime, b.WriteTime) })
 	return fast
 }

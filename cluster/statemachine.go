@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -60,7 +61,7 @@ func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 		}
 		entry := &slimcppb.Entry{}
 		if err := proto.Unmarshal(log.Data, entry); err != nil {
-			undecodable = fmt.Errorf("%w: log entry %d cannot be read: %w; %s", ErrStoreFailed, log.Index, err, datadir.SetAsideAdvice)
+			undecodable = raftlog.Damaged(fmt.Errorf("%w: log entry %d cannot be read: %w", ErrStoreFailed, log.Index, err))
 			break
 		}
 		batch = append(batch, fsm.Batch{Index: log.Index, Term: log.Term, Entry: entry})

@@ -14,7 +14,7 @@ func TestOnlyDialsBetweenVotersDelayAReplacement(t *testing.T) {
 		want  bool
 	}{
 		"a voter reaches it":                 {true, MemberStatus{Member: Member{Voter: true}, BootID: "1"}, false},
-		"that voter's dials fail":            {true, MemberStatus{Member: Member{Voter: true}, BootID: "1", dialFailures: failed}, true},
+		"that voter's dials fail":            {true, MemberStatus{Member: Member{Voter: true}, BootID: "1", DialFailures: failed}, true},
 		"that voter does not answer":         {true, MemberStatus{Member: Member{Voter: true}}, true},
 		"a non-voter reports no failure":     {true, MemberStatus{BootID: "1"}, true},
 		"it has no vote, so nobody dials it": {false, MemberStatus{Member: Member{Voter: true}, BootID: "1"}, true},

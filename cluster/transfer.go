@@ -8,15 +8,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
 const (
-	// maxTransferLag is how many entries the target of a leadership transfer may be behind.
-	maxTransferLag = 1024
-	// maxTransferContact is the longest time since the target of a leadership transfer last heard from
-	// the leader.
-	maxTransferContact = 2 * time.Second
 	// transferRoundTrips is the time for a transfer, in round trips to its target: one for the entries
 	// that are on their way, one for the last entries, up to three for a new connection, and one to tell
 	// the target. Two are spare.
@@ -80,7 +76,7 @@ func (m *membership) awaitLeaderAfter(ctx context.Context, term uint64) (id stri
 // Most failures have an unknown outcome: a member that was told still stands after the library has
 // stopped waiting for it.
 func (m *membership) tellToLead(ctx context.Context, target MemberStatus) error {
-	restore := m.extendElectionTimeout(target.roundTrip, target.writeTime)
+	restore := m.extendElectionTimeout(target.RoundTrip, target.WriteTime)
 	defer restore()
 	err := m.life.blockingCalls.await(ctx, func() error {
 		return m.raft.LeadershipTransferToServer(raft.ServerID(target.ReplicaID), raft.ServerAddress(target.Address)).Error()
@@ -139,7 +135,7 @@ func (m *membership) transferTarget(ctx context.Context, nameOrID string) (Membe
 		if named && status.ReplicaID == m.raft.ownID {
 			return status, nil
 		}
-		problem := status.whyCannotLead(m.raft.LastIndex())
+		problem := status.WhyCannotLead(m.raft.LastIndex())
 		if named && problem != "" {
 			return MemberStatus{}, fmt.Errorf("%w: %s cannot lead: %s", ErrMembership, status.ReplicaID, problem)
 		}
@@ -149,7 +145,7 @@ func (m *membership) transferTarget(ctx context.Context, nameOrID string) (Membe
 				continue
 			}
 		}
-		if status.ReplicaID != m.raft.ownID && problem == "" && (best == nil || status.leadsBetterThan(best, members)) {
+		if status.ReplicaID != m.raft.ownID && problem == "" && (best == nil || leadsBetterThan(&status, best, members)) {
 			best = &status
 		}
 	}
@@ -167,27 +163,12 @@ func (m *membership) transferTarget(ctx context.Context, nameOrID string) (Membe
 
 // leadsBetterThan reports whether a member is a better successor than another. What counts first is that
 // no voter is left without a leader, then a disk that is not slow, and then the longer log.
-func (s *MemberStatus) leadsBetterThan(other *MemberStatus, members []MemberStatus) bool {
-	if cut := other.isCutFromAVoter(members); cut != s.isCutFromAVoter(members) {
+func leadsBetterThan(s, other *MemberStatus, members []MemberStatus) bool {
+	if cut := other.IsCutFromAVoter(members); cut != s.IsCutFromAVoter(members) {
 		return cut
 	}
-	if slow := other.writeTime >= slowWrite; slow != (s.writeTime >= slowWrite) {
+	if slow := other.WriteTime >= raftlog.SlowWrite; slow != (s.WriteTime >= raftlog.SlowWrite) {
 		return slow
 	}
 	return s.LastIndex > other.LastIndex
-}
-
-// whyCannotLead returns why a member cannot take over the leadership, or "" if it can.
-func (s *MemberStatus) whyCannotLead(last uint64) string {
-	switch {
-	case !s.Voter:
-		return "it has no vote"
-	case s.Problem != "" && s.Problem != problemLeaderUnreachable: // a member that cannot call the current leader can still replace it
-		return s.Problem
-	case s.LastContact > maxTransferContact:
-		return fmt.Sprintf("it last heard from the leader %s ago", s.LastContact)
-	case s.LastIndex+maxTransferLag < last:
-		return fmt.Sprintf("it is %d entries behind", last-s.LastIndex)
-	}
-	return ""
 }

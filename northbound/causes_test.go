@@ -9,7 +9,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -98,21 +97,6 @@ func TestVerboseCausesAreBounded(t *testing.T) {
 	got := causesToProto(slices.Repeat(diagnose.Findings{{Cause: strings.Repeat("x", 1000)}}, 10_000), &slimcppb.ConvergenceRequest{Verbose: true})[0]
 	if size := proto.Size(got); size > 2<<20 || got.GetCount() != 10_000 {
 		t.Errorf("%d findings in %d bytes", got.GetCount(), size)
-	}
-}
-
-func TestReplicaProblemsHaveReasons(t *testing.T) {
-	for want, member := range map[slimcppb.Reason]cluster.MemberStatus{
-		slimcppb.Reason_REASON_UNSPECIFIED:         {BootID: "b", Healthy: true},
-		slimcppb.Reason_REASON_REPLICA_UNREACHABLE: {Problem: "p"},
-		slimcppb.Reason_REASON_REPLICA_CORRUPT:     {BootID: "b", Problem: "p", Corruption: "p", Draining: true},
-		slimcppb.Reason_REASON_REPLICA_STOPPING:    {BootID: "b", Problem: "p", Draining: true},
-		slimcppb.Reason_REASON_REPLICA_DISK_FAILED: {BootID: "b", Problem: "p", DiskProblem: "p"},
-		slimcppb.Reason_REASON_REPLICA_UNHEALTHY:   {BootID: "b", Problem: "p"},
-	} {
-		if got := replicaStatus(member, "").GetReason(); got != want {
-			t.Errorf("%v, want %v", got, want)
-		}
 	}
 }
 

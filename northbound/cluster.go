@@ -86,7 +86,7 @@ func replicaStatus(member cluster.MemberStatus, leaderID string) *slimcppb.Repli
 		Snapshots: member.Snapshots, FirstCertificate: member.FirstCertificate,
 	}
 	if member.Problem != "" {
-		shown.Reason = unhealthyReason(member).Enum()
+		shown.Reason = member.Reason.Enum()
 	}
 	if member.CertificateUnnamed {
 		shown.CertificateUnnamed = new(true)
@@ -253,19 +253,4 @@ func (s *Service) joinProgress(ctx context.Context) *slimcppb.JoinProgress {
 		progress.VoteInMs = new(seen.StabilizationTime.Milliseconds())
 	}
 	return progress
-}
-
-// unhealthyReason returns the reason why a member is unhealthy.
-func unhealthyReason(member cluster.MemberStatus) slimcppb.Reason {
-	switch {
-	case member.BootID == "":
-		return slimcppb.Reason_REASON_REPLICA_UNREACHABLE
-	case member.Corruption != "":
-		return slimcppb.Reason_REASON_REPLICA_CORRUPT
-	case member.Draining:
-		return slimcppb.Reason_REASON_REPLICA_STOPPING
-	case member.DiskProblem != "":
-		return slimcppb.Reason_REASON_REPLICA_DISK_FAILED
-	}
-	return slimcppb.Reason_REASON_REPLICA_UNHEALTHY
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/network/budget"
 	"github.com/slim-cp/slim-cp/internal/network/listener"
 	"github.com/slim-cp/slim-cp/internal/sleep"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // clusterOptions returns the replica's options: from the database section for a lone replica, or else
@@ -155,4 +156,12 @@ func (s *Server) joinInstructions() string {
 			`, "slim-cp cluster init" makes a new one`
 	}
 	return `not a member of a cluster; "slim-cp cluster init" creates a new cluster from this replica, "slim-cp cluster join HOST:PORT" joins one`
+}
+
+// completeDescription adds this server's facts to what the replica tells the other members of itself.
+func (s *Server) completeDescription(d *slimcppb.ReplicaDescription) {
+	d.Ready = new(d.GetReady() && s.Serving())
+	d.Sessions, d.Ports = uint64(s.nodeService.SessionCount()), s.portCounters()
+	d.Notes = append(d.Notes, s.certAndFileNotes()...)
+	d.Roles, d.Snapshots, d.FirstCertificate = s.grantedRoleDigests(), s.backups.status(), s.certificates.firstToExpire()
 }

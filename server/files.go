@@ -46,9 +46,6 @@ func (s *Server) watchFiles(ctx context.Context) {
 // other members shows them too.
 func (s *Server) certAndFileNotes() []string {
 	notes := append(s.certificates.statusNotes(), s.audit.statusNotes(time.Now())...)
-	if slow := s.replica.DiskNote(); slow != "" {
-		notes = append(notes, slow)
-	}
 	if found := s.restartNotes.Load(); found != nil {
 		notes = append(notes, *found...)
 	}

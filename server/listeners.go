@@ -188,7 +188,7 @@ func (s *Server) statusNotes() []string {
 	if view := s.store.View(); view.Index() > 0 && s.replica.Fenced() == "" {
 		notes = append(notes, s.keyring.Note(view))
 	}
-	for _, note := range s.certAndFileNotes() { // Prefix the replica id, as for other members: an operator has to find the machine.
+	for _, note := range append(s.replica.Notes(), s.certAndFileNotes()...) { // Prefix the replica id, as for other members: an operator has to find the machine.
 		notes = append(notes, s.replica.ReplicaID()+": "+note)
 	}
 	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })

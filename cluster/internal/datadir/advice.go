@@ -4,33 +4,39 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strings"
-	"syscall"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 // The remedies with which errors about the data directory end. Troubleshooting lists them by these words.
 const (
-	// SetAsideAdvice is for a data directory that cannot be used any more: move it away, and join again.
-	SetAsideAdvice = "set the data directory aside and let the replica join again"
+	// setAsideAdvice is for the data directory of another cluster.
+	setAsideAdvice = "set the data directory aside and let the replica join again"
 	// restartAdvice is for a read or a write that has failed.
 	restartAdvice = "check the disk and its free space, and start the replica again"
 	// permissionAdvice is for a file that the replica may not use.
 	permissionAdvice = "give the data directory and its files to the replica's user, and start the replica again"
 )
 
+// advisedError is an error that ends with a remedy.
+type advisedError struct {
+	error
+	advice string
+}
+
+func (e advisedError) Error() string { return fmt.Sprintf("%v; %s", e.error, e.advice) }
+func (e advisedError) Unwrap() error { return e.error }
+
 // WithAdvice appends a remedy to an error with which a replica stops, if the disk has caused it and it
-// has none yet.
+// has none yet. Damage gets none, since its remedy depends on how the repair ends.
 func WithAdvice(err error) error {
-	_, isSystemError := errors.AsType[syscall.Errno](err)
+	_, isAdvised := errors.AsType[advisedError](err)
+	blamesDisk := errors.Is(err, raftlog.ErrFailed) || errors.Is(err, raftlog.ErrOpen) && raftlog.IsOutOfReach(err)
 	switch {
-	case !errors.Is(err, raftlog.ErrFailed) && (!errors.Is(err, raftlog.ErrOpen) || !isSystemError):
-		return err
-	case strings.Contains(err.Error(), SetAsideAdvice) || strings.Contains(err.Error(), restartAdvice):
+	case isAdvised || !blamesDisk || raftlog.DamageIn(err) != nil:
 		return err
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%w; %s", err, permissionAdvice)
+		return advisedError{err, permissionAdvice}
 	}
-	return fmt.Errorf("%w; %s", err, restartAdvice)
+	return advisedError{err, restartAdvice}
 }

@@ -21,8 +21,9 @@ func TestAnErrorOfTheDiskGetsOneRemedy(t *testing.T) {
 		{failed(raftlog.ErrOpen, syscall.EIO), "; " + restartAdvice},
 		{failed(raftlog.ErrOpen, syscall.EACCES), "; " + permissionAdvice},
 		{fmt.Errorf("%w: a text", raftlog.ErrFailed), "; " + restartAdvice},
-		{fmt.Errorf("%w; %s", failed(raftlog.ErrFailed, syscall.EIO), SetAsideAdvice), ""},
-		{fmt.Errorf("%w; %s", failed(raftlog.ErrFailed, syscall.EIO), restartAdvice), ""},
+		{raftlog.Damaged(failed(raftlog.ErrFailed, syscall.ENOENT)), ""},
+		{raftlog.Damaged(failed(raftlog.ErrFailed, syscall.EMFILE)), "; " + restartAdvice},
+		{WithAdvice(failed(raftlog.ErrFailed, syscall.EIO)), ""},
 		{fmt.Errorf("%w: it is in use", raftlog.ErrOpen), ""},
 		{fmt.Errorf("listen: %w", syscall.EADDRINUSE), ""},
 	} {

@@ -40,7 +40,7 @@ func (d *Dir) UndoInterruptedBootstrap() error {
 	case term == 1:
 		err = d.Log.Stable.SetUint64(keyCurrentTerm, 0)
 	default:
-		return fmt.Errorf("%w: %s has term %d but neither log nor snapshot; %s", raftlog.ErrOpen, d.root, term, SetAsideAdvice)
+		return raftlog.Damaged(fmt.Errorf("%w: %s has term %d but neither log nor snapshot", raftlog.ErrOpen, d.root, term))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)

@@ -222,8 +222,8 @@ func (d *Dir) checkLogReachesCommitted() (err error) {
 		return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
 	}
 	if known := d.LastCommitted().Index; known > d.StartIndex {
-		return fmt.Errorf("%w: the log in %s ends at index %d, and entries up to index %d were committed: it has lost them, or is older than the rest of the directory; "+
-			SetAsideAdvice, raftlog.ErrFailed, d.root, d.StartIndex, known)
+		return raftlog.Damaged(fmt.Errorf("%w: the log in %s ends at index %d, and entries up to index %d were committed: it has lost them, or is older than the rest of the directory",
+			raftlog.ErrFailed, d.root, d.StartIndex, known))
 	}
 	return nil
 }

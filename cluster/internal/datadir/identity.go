@@ -52,13 +52,13 @@ func loadIdentity(dir dirPath) (*Identity, error) {
 	i := &Identity{dir: dir}
 	err := dir.readChecked(identityFile, &i.record)
 	if errors.Is(err, errDamaged) {
-		return nil, fmt.Errorf("%w: %w; %s", raftlog.ErrOpen, err, SetAsideAdvice)
+		return nil, raftlog.Damaged(fmt.Errorf("%w: %w", raftlog.ErrOpen, err))
 	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
 	if i.record.ReplicaID == "" {
-		return nil, fmt.Errorf("%w: %s is damaged: replica_id is missing; %s", raftlog.ErrOpen, dir.path(identityFile), SetAsideAdvice)
+		return nil, raftlog.Damaged(fmt.Errorf("%w: %s is damaged: replica_id is missing", raftlog.ErrOpen, dir.path(identityFile)))
 	}
 	return i, nil
 }
@@ -135,10 +135,10 @@ func (i *Identity) AdoptClusterID(clusterID string) error {
 		case record.ClusterID == clusterID:
 		case record.ClusterID != "":
 			return fmt.Errorf("%w: the data directory belongs to cluster %s, its state to cluster %q; %s",
-				errs.ErrWrongCluster, record.ClusterID, clusterID, SetAsideAdvice)
+				errs.ErrWrongCluster, record.ClusterID, clusterID, setAsideAdvice)
 		case record.Joining != "" && record.Joining != clusterID:
 			return fmt.Errorf("%w: the replica is joining cluster %s, its state is that of cluster %q; %s",
-				errs.ErrWrongCluster, record.Joining, clusterID, SetAsideAdvice)
+				errs.ErrWrongCluster, record.Joining, clusterID, setAsideAdvice)
 		default:
 			record.ClusterID, record.Joining = clusterID, ""
 		}

@@ -32,7 +32,7 @@ func (d *Dir) RecordInstalled(logs raft.LogStore) error {
 	}
 	if first, last := d.LastCommitted().Index+1, min(end, snapshot.Index); first <= last && !d.logHas(snapshot) {
 		if err := logs.DeleteRange(first, last); err != nil {
-			return fmt.Errorf("%w: the entries before a snapshot could not be deleted: %w; %s", raftlog.ErrFailed, err, restartAdvice)
+			return fmt.Errorf("%w: the entries before a snapshot could not be deleted: %w", raftlog.ErrFailed, err)
 		}
 	}
 	d.installed.Store(&snapshot)
@@ -59,12 +59,12 @@ func (d *Dir) checkLogFollowsSnapshot() error {
 		if damage := d.SnapshotDamage(); damage != nil {
 			cause = damage.Error()
 		}
-		return fmt.Errorf("%w: the log in %s begins at index %d, and no snapshot has the entries before it: %s; %s",
-			raftlog.ErrFailed, d.root, first, cause, SetAsideAdvice)
+		return raftlog.Damaged(fmt.Errorf("%w: the log in %s begins at index %d, and no snapshot has the entries before it: %s",
+			raftlog.ErrFailed, d.root, first, cause))
 	}
 	if term, ok := d.TermAt(snapshot.Index); ok && term != snapshot.Term && snapshot.Index <= d.LastCommitted().Index {
-		return fmt.Errorf("%w: the newest snapshot in %s ends at index %d in term %d, and the log has committed an entry of term %d there; %s",
-			raftlog.ErrFailed, d.root, snapshot.Index, snapshot.Term, term, SetAsideAdvice)
+		return raftlog.Damaged(fmt.Errorf("%w: the newest snapshot in %s ends at index %d in term %d, and the log has committed an entry of term %d there",
+			raftlog.ErrFailed, d.root, snapshot.Index, snapshot.Term, term))
 	}
 	return nil
 }

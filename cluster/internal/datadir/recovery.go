@@ -90,7 +90,7 @@ func (d *Dir) resolvePendingRecovery() error {
 		err = d.root.remove(recoveryFile)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: finish the recovery: %w; %s", raftlog.ErrFailed, err, restartAdvice)
+		return fmt.Errorf("%w: finish the recovery: %w", raftlog.ErrFailed, err)
 	}
 	return nil
 }

@@ -70,11 +70,6 @@ func checkAndMeasure(path string, size *Size) error {
 	return nil
 }
 
-// damagedFileError returns the ErrFailed for a damaged log file, with the remedy.
-func damagedFileError(path string, reason any) error {
-	return fmt.Errorf("%w: %s is damaged: %v; %s", ErrFailed, path, reason, setAsideAdvice)
-}
-
 // fileCheck walks the pages of a log file. It reads the file instead of mapping it, so that a bad
 // sector causes an error and not a crash.
 type fileCheck struct {

@@ -14,9 +14,13 @@ import (
 // Disk tracks the health of the disk that has the log. That is needed because a replica whose disk is
 // full still answers heartbeats like a healthy one.
 type Disk struct {
+	Times WriteTimes
+
 	mu           sync.Mutex
 	lastWriteErr error     // nil if the last write to the log succeeded
-	lastWriteAt  time.Time // when the log was opened or grew, or a snapshot was begun
+	lastWriteAt  time.Time // when the log was opened or grew, or a snapshot was begun; zero in memory
+	failureCount int
+	changed      chan struct{} // closed at the next failed write, or the first success after a failure
 
 	snapshotBegunAt    atomicTime
 	snapshotProgressAt atomicTime // when part of a snapshot was last written, or read into the state
@@ -29,13 +33,38 @@ type atomicTime struct{ at atomic.Pointer[time.Time] }
 func (m *atomicTime) set(at time.Time) { m.at.Store(&at) }
 func (m *atomicTime) get() time.Time   { return *cmp.Or(m.at.Load(), &time.Time{}) }
 
-func (d *Disk) recordWrite(err error) {
+// RecordWrite records the result of a write to the log, or the error that every write would have now.
+func (d *Disk) RecordWrite(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if (err != nil || d.lastWriteErr != nil) && d.changed != nil {
+		close(d.changed)
+		d.changed = nil
+	}
 	d.lastWriteErr = err
-	if err == nil {
+	if err != nil {
+		d.failureCount++
+	} else if !d.lastWriteAt.IsZero() {
 		d.lastWriteAt = time.Now()
 	}
+}
+
+// FailureCount returns how many writes have failed so far.
+func (d *Disk) FailureCount() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.failureCount
+}
+
+// Failures reports whether the last write failed, and how many writes have failed so far. The channel is
+// closed when either changes.
+func (d *Disk) Failures() (failing bool, count int, changed <-chan struct{}) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.changed == nil {
+		d.changed = make(chan struct{})
+	}
+	return d.lastWriteErr != nil, d.failureCount, d.changed
 }
 
 func (d *Disk) recordSnapshotBegun() {

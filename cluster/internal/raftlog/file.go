@@ -18,13 +18,13 @@ import (
 //
 // Two things can go wrong with the file:
 //
-//   - It is gone: its path leads to no file, or to another one. The open file would accept writes that
-//     the next start does not find, so they are refused until the file is back.
+//   - It is gone: its path leads to no file, to another one, or to an error. The open file would accept
+//     writes that the next start may not find, so they are refused until the file is back.
 //   - It has failed: it is damaged, or a sync has failed. Every later call returns that ErrFailed.
 type logFile struct {
 	path   string
 	bolt   *raftboltdb.BoltStore
-	file   *os.File    // for reading the meta pages
+	file   *os.File    // bbolt's own, since SMB refuses reads through another while bbolt holds its lock
 	opened fs.FileInfo // what the path led to when the file was opened
 
 	writeMu   sync.Mutex
@@ -40,12 +40,13 @@ func openLogFile(path string, readOnly bool) (*logFile, error) {
 	f := &logFile{path: path}
 	options := boltOptions()
 	options.ReadOnly = readOnly
+	options.OpenFile = func(name string, flags int, mode fs.FileMode) (_ *os.File, err error) {
+		f.file, err = os.OpenFile(name, flags, mode)
+		return f.file, err
+	}
 	var err error
 	if f.bolt, err = openBolt(path, options); err != nil {
 		return nil, err
-	}
-	if f.file, err = os.Open(path); err != nil {
-		return nil, errors.Join(fmt.Errorf("%w: %w", ErrOpen, err), f.bolt.Close())
 	}
 	if f.opened, err = os.Stat(path); err == nil {
 		f.meta, err = readMetaPages(f.file)
@@ -60,7 +61,7 @@ func (f *logFile) close() error {
 	if f.panicked.Load() { // bbolt may still hold its locks, and the process is about to end.
 		return f.file.Close()
 	}
-	return errors.Join(f.bolt.Close(), f.file.Close())
+	return f.bolt.Close()
 }
 
 func loadError(stored *atomic.Pointer[error]) error {
@@ -111,7 +112,7 @@ func (f *logFile) write(commit func() error) error {
 	case err != nil:
 		return f.fail(damagedFileError(f.path, err))
 	case commitErr != nil && meta != f.meta:
-		return f.fail(fmt.Errorf("%w: a sync of %s failed: %w; %s", ErrFailed, f.path, commitErr, restartAdvice))
+		return f.fail(fmt.Errorf("%w: a sync of %s failed: %w", ErrFailed, f.path, commitErr))
 	}
 	f.meta = meta
 	return commitErr
@@ -134,11 +135,10 @@ func (f *logFile) checkLocked() error {
 	found, err := os.Stat(f.path)
 	switch {
 	case errors.Is(err, fs.ErrPermission): // The file may well be there.
+	case IsOutOfReach(err):
+		return f.markGone(fmt.Errorf("%s cannot be reached: %w", f.path, err))
 	case err != nil || !os.SameFile(found, f.opened):
-		gone := fmt.Errorf(`%s was deleted or replaced: put it back, or replace this replica; `+
-			`unless a majority still works, run "slim-cp snapshot save --stale FILE" before it stops`, f.path)
-		f.gone.Store(&gone)
-		return gone
+		return f.markGone(Damaged(fmt.Errorf("%s was deleted or replaced", f.path)))
 	case found.Size() < f.fileBytes:
 		return f.fail(damagedFileError(f.path, fmt.Sprintf("it was cut from %d to %d bytes", f.fileBytes, found.Size())))
 	default:
@@ -146,10 +146,18 @@ func (f *logFile) checkLocked() error {
 	}
 	f.gone.Store(nil)
 	// bbolt would silently go on from the meta page of an older copy, or from the older of its two.
-	if meta, err := readMetaPages(f.file); err != nil || meta != f.meta {
+	switch meta, err := readMetaPages(f.file); {
+	case err != nil:
+		return f.fail(damagedFileError(f.path, err))
+	case meta != f.meta:
 		return f.fail(damagedFileError(f.path, "it was overwritten while this replica had it open"))
 	}
 	return nil
+}
+
+func (f *logFile) markGone(err error) error {
+	f.gone.Store(&err)
+	return err
 }
 
 // The methods below implement raft.LogStore and raft.StableStore.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -39,7 +38,7 @@ func TestOnlyAFailedCommitThatIsVisibleFailsTheFile(t *testing.T) {
 				return syscall.ENOSPC
 			})
 			next := store.Logs.StoreLog(&raft.Log{Index: 1})
-			if first == nil || errors.Is(first, ErrFailed) != visible || (next != nil) != visible || visible && !strings.HasSuffix(next.Error(), restartAdvice) {
+			if first == nil || errors.Is(first, ErrFailed) != visible || (next != nil) != visible || DamageIn(next) != nil {
 				t.Errorf("the write ends with %v, and the next with %v", first, next)
 			}
 		})
@@ -53,7 +52,7 @@ func TestAReadOfATruncatedFileIsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 { // bbolt still holds a lock after the first
-		if err := store.Logs.GetLog(1, &raft.Log{}); !errors.Is(err, ErrFailed) || !strings.HasSuffix(err.Error(), setAsideAdvice) {
+		if err := store.Logs.GetLog(1, &raft.Log{}); !errors.Is(err, ErrFailed) || DamageIn(err) == nil {
 			t.Errorf("the read ends with %v", err)
 		}
 	}
@@ -85,7 +84,8 @@ func TestAFailedWriteStopsTheReplicaOnlyIfTheEndOfTheLogWasCut(t *testing.T) {
 	for deleted, stops := range map[uint64]bool{1: false, 2: true, 3: false} {
 		path := filepath.Join(t.TempDir(), FileName)
 		var failure error
-		logs := Watchdog{Limit: time.Hour, Fail: func(err error) { failure = err }}.Logs(openAt(t, path).Logs, func(error) {}, hclog.NewNullLogger())
+		dog := Watchdog{Disk: &Disk{}, Limit: time.Hour, Fail: func(err error) { failure = err }, Logger: hclog.NewNullLogger()}
+		logs := dog.Logs(openAt(t, path).Logs)
 		if err := errors.Join(logs.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}), logs.DeleteRange(deleted, deleted), os.Remove(path)); err != nil {
 			t.Fatal(err)
 		}

@@ -94,15 +94,13 @@ func (s *Size) Fitting(bytes uint64) uint64 {
 // sizedLogs is a log store whose bytes are counted.
 type sizedLogs struct {
 	raft.LogStore
-	size    *Size
-	onWrite func(error) // called with the result of each write
+	size *Size
 }
 
 func (s sizedLogs) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
 func (s sizedLogs) StoreLogs(logs []*raft.Log) error {
 	err := s.LogStore.StoreLogs(logs)
-	s.onWrite(err)
 	if err == nil {
 		for _, log := range logs {
 			s.size.add(log.Index, uint64(len(log.Data)+len(log.Extensions)+EntryOverheadBytes))

@@ -25,12 +25,6 @@ var (
 	ErrOpen = errors.New("data directory cannot be used")
 )
 
-// The remedies with which an ErrFailed ends. Troubleshooting lists them by these words.
-const (
-	setAsideAdvice = "set the data directory aside and let the replica join again"
-	restartAdvice  = "check the disk and its free space, and start the replica again"
-)
-
 // FileName is the log's name in a data directory.
 const FileName = "raft.db"
 
@@ -52,7 +46,7 @@ type Store struct {
 func NewMemory() *Store {
 	memory := raft.NewInmemStore()
 	size := &Size{}
-	return &Store{Logs: sizedLogs{LogStore: memory, size: size, onWrite: func(error) {}}, Stable: memory, Size: size}
+	return &Store{Logs: sizedLogs{LogStore: memory, size: size}, Stable: memory, Size: size}
 }
 
 // Open compacts and opens a log file, or creates one. size is the result of Check. The errors are
@@ -81,7 +75,7 @@ func openStore(path string, size *Size, readOnly bool) (*Store, error) {
 	}
 	s := &Store{Stable: file, Size: size, file: file}
 	s.Disk.lastWriteAt = time.Now()
-	s.Logs = checksummedLogs{LogStore: sizedLogs{LogStore: file, size: size, onWrite: s.Disk.recordWrite}}
+	s.Logs = checksummedLogs{LogStore: sizedLogs{LogStore: file, size: size}}
 	return s, nil
 }
 
@@ -119,19 +113,15 @@ func (s *Store) Close() error {
 
 // CheckFile returns an error if the open file is not the one that the next start would find. Each write
 // checks that too. ErrFailed means that the file is damaged, and the replica must stop. Any other error
-// means that it was deleted or replaced, and is reported in s.Disk like a failed write.
+// means that it is gone: deleted, replaced or out of reach.
 func (s *Store) CheckFile() error {
 	if s.file == nil {
 		return nil
 	}
-	err := s.file.check()
-	if err != nil {
-		s.Disk.recordWrite(err)
-	}
-	return err
+	return s.file.check()
 }
 
-// Gone returns an error if the last check has found the file deleted or replaced. It does not touch the disk.
+// Gone returns an error if the last check has found the file gone. It does not touch the disk.
 func (s *Store) Gone() error {
 	if s.file == nil {
 		return nil
@@ -164,7 +154,7 @@ func openBolt(path string, options *bbolt.Options) (bolt *raftboltdb.BoltStore, 
 	}()
 	bolt, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options})
 	if err != nil {
-		return nil, fmt.Errorf("%w: open %s: %w; %s", ErrOpen, path, err, restartAdvice)
+		return nil, fmt.Errorf("%w: open %s: %w", ErrOpen, path, err)
 	}
 	return bolt, nil
 }

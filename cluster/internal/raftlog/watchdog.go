@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -12,26 +11,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Watchdog calls Fail when a write to the disk takes longer than Limit. A leader whose disk hangs would
-// keep its leadership, since heartbeats do not depend on the disk (hashicorp/raft#503). A write is
-// never abandoned and retried, since it could still complete and be written twice, so the process has
-// to exit.
+// Watchdog is the one wrapper that watches Raft's writes. It records their times and results in Disk, and
+// calls Fail when one takes longer than Limit. A write is never abandoned and retried, since it could
+// still complete and be written twice, so the process has to exit.
 type Watchdog struct {
-	Limit time.Duration
-	Fail  func(error)
+	Disk   *Disk
+	Limit  time.Duration
+	Fail   func(error)
+	Logger hclog.Logger
 }
 
-func (w Watchdog) runWatched(what string, write func() error) error {
-	timer := time.AfterFunc(w.Limit, func() {
-		w.Fail(fmt.Errorf("%w: %s has taken longer than %s; %s", ErrFailed, what, w.Limit, restartAdvice))
-	})
-	defer timer.Stop()
-	return write()
+// runWatched times and bounds a write. Its time is forgotten if it is less than atLeast.
+func (w Watchdog) runWatched(what string, atLeast time.Duration, write func() error) error {
+	overdue := func() { w.Fail(fmt.Errorf("%w: %s has taken longer than %s", ErrFailed, what, w.Limit)) }
+	return w.Disk.Times.measure(atLeast, w.Limit, overdue, write)
 }
 
-// Logs wraps a log store so that the watchdog watches its writes. wrote is called with the result of each write.
-func (w Watchdog) Logs(logs raft.LogStore, wrote func(error), logger hclog.Logger) raft.LogStore {
-	return &watchedLogs{LogStore: logs, watchdog: w, onWrite: wrote, logger: logger}
+// Logs wraps a log store so that the watchdog watches its writes.
+func (w Watchdog) Logs(logs raft.LogStore) raft.LogStore {
+	return &watchedLogs{LogStore: logs, watchdog: w}
 }
 
 // Stable wraps a stable store so that the watchdog watches its writes.
@@ -44,8 +42,6 @@ func (w Watchdog) Stable(stable raft.StableStore) raft.StableStore {
 type watchedLogs struct {
 	raft.LogStore
 	watchdog Watchdog
-	onWrite  func(error)
-	logger   hclog.Logger
 	// endWasCut is true from the deletion of the log's last entry until the next write.
 	endWasCut atomic.Bool
 }
@@ -70,16 +66,16 @@ func (s *watchedLogs) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft
 // log. The library goes on counting the deleted entries then, and would refuse every later request of
 // its leader.
 func (s *watchedLogs) StoreLogs(logs []*raft.Log) error {
-	err := s.watchdog.runWatched("a write to the log", func() error { return s.LogStore.StoreLogs(logs) })
-	s.onWrite(err)
+	err := s.watchdog.runWatched("a write to the log", 0, func() error { return s.LogStore.StoreLogs(logs) })
+	s.watchdog.Disk.RecordWrite(err)
 	switch replacesEnd := s.endWasCut.Swap(false); {
 	case err == nil:
 	case errors.Is(err, ErrFailed):
 		s.watchdog.Fail(err)
 	case replacesEnd:
-		s.watchdog.Fail(fmt.Errorf("%w: the end of the log could not be replaced: %w; %s", ErrFailed, err, restartAdvice))
+		s.watchdog.Fail(fmt.Errorf("%w: the end of the log could not be replaced: %w", ErrFailed, err))
 	default:
-		s.logger.Warn("could not write to the log", "entries", len(logs), "error", err)
+		s.watchdog.Logger.Warn("could not write to the log", "entries", len(logs), "error", err)
 	}
 	return err
 }
@@ -94,17 +90,9 @@ func (s *watchedLogs) GetLog(index uint64, log *raft.Log) error {
 	if !errors.Is(err, ErrFailed) {
 		err = fmt.Errorf("%w: log entry %d cannot be read: %w", ErrFailed, index, err)
 	}
-	s.watchdog.Fail(withAdvice(err, setAsideAdvice))
+	s.watchdog.Fail(Damaged(err))
 	runtime.Goexit()
 	return err
-}
-
-// withAdvice appends a remedy to an error that has none yet.
-func withAdvice(err error, advice string) error {
-	if text := err.Error(); strings.HasSuffix(text, setAsideAdvice) || strings.HasSuffix(text, restartAdvice) {
-		return err
-	}
-	return fmt.Errorf("%w; %s", err, advice)
 }
 
 // watchedStable is a stable store under the watchdog. The library panics when
@@ -126,11 +114,13 @@ func (s *watchedStable) SetUint64(key []byte, value uint64) error {
 // the calling goroutine, which is Raft's main loop. A replica that cannot store a term or a vote must
 // not take part in an election, and the library would panic on the error.
 func (s *watchedStable) writeOrFail(write func() error) error {
-	if err := s.watchdog.runWatched("a write of term or vote", write); err != nil {
+	// A cluster without a leader writes nothing but terms, so their times count. But a quick call says
+	// nothing: it need not have reached the disk.
+	if err := s.watchdog.runWatched("a write of term or vote", SlowWrite, write); err != nil {
 		if !errors.Is(err, ErrFailed) {
 			err = fmt.Errorf("%w: the term or the vote cannot be written: %w", ErrFailed, err)
 		}
-		s.watchdog.Fail(withAdvice(err, restartAdvice))
+		s.watchdog.Fail(err)
 		runtime.Goexit()
 	}
 	return nil

@@ -1,4 +1,4 @@
-package cluster
+package health
 
 import (
 	"fmt"
@@ -9,15 +9,18 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// flagUndialableVoters flags voters as unhealthy until all healthy voters can dial each other. It
+// witnessMargin allows for the time that the poll of a witness has taken.
+const witnessMargin = time.Second
+
+// FlagUndialableVoters flags voters as unhealthy until all healthy voters can dial each other. It
 // begins with the voter that is part of the most failures, whose certificate or host name is the likely
 // cause. Only the status uses it: autopilot must not treat such a replica as dead.
-func flagUndialableVoters(members []MemberStatus) {
+func FlagUndialableVoters(members []Status) {
 	for {
 		counts, problems := make([]int, len(members)), make([]string, len(members))
 		for from, member := range members {
-			for _, failure := range member.dialFailures {
-				to := slices.IndexFunc(members, func(m MemberStatus) bool { return m.ReplicaID == failure.GetReplicaId() })
+			for _, failure := range member.DialFailures {
+				to := slices.IndexFunc(members, func(m Status) bool { return m.ReplicaID == failure.GetReplicaId() })
 				if to < 0 || !member.isHealthyVoter() || !members[to].isHealthyVoter() {
 					continue
 				}
@@ -31,20 +34,20 @@ func flagUndialableVoters(members []MemberStatus) {
 			return
 		}
 		worst := slices.Index(counts, slices.Max(counts))
-		members[worst].Healthy, members[worst].Problem = false, problems[worst]
+		members[worst].setOtherProblem(problems[worst])
 	}
 }
 
-// nameCuts adds to the problem of each unhealthy member that runs with which other running members it
+// NameCuts adds to the problem of each unhealthy member that runs with which other running members it
 // cannot connect. failingFor returns for how long this replica's own dials of a member have failed.
 //
 // For example, cp-2 reaches the leader cp-1 and cp-3, which are cut apart. cp-3 only knows that it has
 // no leader, and to cp-1 it looks dead. The status of each replica then names that pair.
-func nameCuts(members []MemberStatus, failingFor func(id string) time.Duration) {
-	var running []*MemberStatus
+func NameCuts(members []Status, failingFor func(id string) time.Duration) {
+	var running []*Status
 	for i := range members {
 		member := &members[i]
-		if member.BootID == "" {
+		if !member.Answers() {
 			witness := findWitness(members, member.ReplicaID, failingFor(member.ReplicaID))
 			if witness == "" {
 				continue
@@ -61,9 +64,9 @@ func nameCuts(members []MemberStatus, failingFor func(id string) time.Duration) 
 		for _, other := range running {
 			switch {
 			case strings.Contains(member.Problem, other.ReplicaID):
-			case member.cannotDial(other.ReplicaID):
+			case member.CannotDial(other.ReplicaID):
 				unreached = append(unreached, other.ReplicaID)
-			case other.cannotDial(member.ReplicaID):
+			case other.CannotDial(member.ReplicaID):
 				unreaching = append(unreaching, other.ReplicaID)
 			}
 		}
@@ -78,24 +81,25 @@ func nameCuts(members []MemberStatus, failingFor func(id string) time.Duration) 
 
 // findWitness returns a member that has dialled a replica well after this replica's own dials began to
 // fail, or "" if there is none. An earlier dial proves nothing, since the replica may have died since.
-func findWitness(members []MemberStatus, id string, failingFor time.Duration) string {
+func findWitness(members []Status, id string, failingFor time.Duration) string {
 	for _, member := range members {
-		if ago, ok := member.dialledMsAgo[id]; ok && ago >= 0 && ago < (failingFor-describeTimeout).Milliseconds() {
+		if ago, ok := member.DialledMsAgo[id]; ok && ago >= 0 && ago < (failingFor-witnessMargin).Milliseconds() {
 			return member.ReplicaID
 		}
 	}
 	return ""
 }
 
-func (s *MemberStatus) isHealthyVoter() bool { return s.Voter && s.Healthy }
+func (s *Status) isHealthyVoter() bool { return s.Voter && s.Healthy }
 
-func (s *MemberStatus) cannotDial(id string) bool {
-	return slices.ContainsFunc(s.dialFailures, func(failure *slimcppb.DialFailure) bool { return failure.GetReplicaId() == id })
+// CannotDial reports whether this member's dials of a replica keep failing.
+func (s *Status) CannotDial(id string) bool {
+	return slices.ContainsFunc(s.DialFailures, func(failure *slimcppb.DialFailure) bool { return failure.GetReplicaId() == id })
 }
 
-// isCutFromAVoter reports whether dials fail, in either direction, between this member and a voter that answers.
-func (s *MemberStatus) isCutFromAVoter(members []MemberStatus) bool {
-	return slices.ContainsFunc(members, func(other MemberStatus) bool {
-		return other.Voter && other.BootID != "" && (s.cannotDial(other.ReplicaID) || other.cannotDial(s.ReplicaID))
+// IsCutFromAVoter reports whether dials fail, in either direction, between this member and a voter that answers.
+func (s *Status) IsCutFromAVoter(members []Status) bool {
+	return slices.ContainsFunc(members, func(other Status) bool {
+		return other.Voter && other.Answers() && (s.CannotDial(other.ReplicaID) || other.CannotDial(s.ReplicaID))
 	})
 }

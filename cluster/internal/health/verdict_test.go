@@ -1,0 +1,25 @@
+package health
+
+import (
+	"testing"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func TestVerdictsHaveReasons(t *testing.T) {
+	for want, member := range map[slimcppb.Reason]Status{
+		slimcppb.Reason_REASON_UNSPECIFIED:         {},
+		slimcppb.Reason_REASON_REPLICA_CORRUPT:     {Corruption: "p", Draining: true},
+		slimcppb.Reason_REASON_REPLICA_STOPPING:    {Draining: true, DiskProblem: "p"},
+		slimcppb.Reason_REASON_REPLICA_DISK_FAILED: {DiskProblem: "p", ReportedProblem: "p"},
+		slimcppb.Reason_REASON_REPLICA_UNHEALTHY:   {LastContact: -1},
+	} {
+		Observer{}.Judge(&member)
+		if healthy := want == slimcppb.Reason_REASON_UNSPECIFIED; member.Reason != want || member.Healthy != healthy || (member.Problem == "") != healthy {
+			t.Errorf("%+v, want %v", member, want)
+		}
+	}
+	if got := Unreachable(Member{}, "p"); got.Reason != slimcppb.Reason_REASON_REPLICA_UNREACHABLE || got.Healthy || got.Answers() {
+		t.Errorf("%+v", got)
+	}
+}

@@ -77,7 +77,23 @@ type stateComparer struct {
 	period                time.Duration
 	logger, limitedLogger hclog.Logger
 
-	divergenceAlarm atomic.Value // string: the members' hashes if they differ, for the leader's status
+	lastDivergence atomic.Pointer[divergence] // nil before the first comparison
+}
+
+// divergence is the result of a comparison. Its alarm is "" if the states have agreed.
+type divergence struct {
+	alarm  string
+	states []memberHash
+}
+
+// alarm returns the members' hashes if they differed at this replica's last comparison, and none of these
+// members has been removed since. Otherwise it returns "".
+func (c *stateComparer) alarm(view *fsm.View) string {
+	last := c.lastDivergence.Load()
+	if last == nil || slices.ContainsFunc(last.states, func(state memberHash) bool { return view.ReplicaRemoved(state.member.ReplicaID) }) {
+		return ""
+	}
+	return last.alarm
 }
 
 // Corruption returns why this replica's state must not be served, such as that a majority of the voters
@@ -91,7 +107,6 @@ func (r *Replica) Fenced() string { return r.dir.FenceReason() }
 func (c *stateComparer) run(ctx context.Context, term uint64) {
 	sleep.Every(ctx, c.period, func() {
 		if len(c.raft.members()) == 1 { // there is nothing to compare with
-			c.divergenceAlarm.Store("") // any earlier alarm concerned members that have left
 			return
 		}
 		err := proposalError(c.leader.propose(ctx, term, &slimcppb.Command{
@@ -119,7 +134,7 @@ func (c *stateComparer) compareHashes(ctx context.Context) {
 	members := c.poller.pollAll(ctx)
 	states := newestCommonHashes(members, c.hashes.list())
 	diverged, alarm := findDiverged(states, members)
-	c.divergenceAlarm.Store(alarm)
+	c.lastDivergence.Store(&divergence{alarm: alarm, states: states})
 	if alarm != "" {
 		c.logger.Error("replicas have different states: replace those that cluster status names", "states", alarm)
 	}

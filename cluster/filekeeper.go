@@ -59,7 +59,7 @@ func (k *fileKeeper) checkLog() bool {
 }
 
 func (k *fileKeeper) repair(ctx context.Context) {
-	err := k.dir.Repair()
+	err := k.dir.Mend()
 	if k.repairKeys != nil {
 		err = errors.Join(err, k.repairKeys())
 	}

@@ -171,7 +171,7 @@ func (q *quorumWatch) pollVoters(ctx context.Context) *QuorumLostError {
 	defer cancel()
 	lost := &QuorumLostError{Voters: len(voters)}
 	for _, status := range q.poller.poll(ctx, voters) {
-		if status.BootID == "" {
+		if !status.Runs() {
 			lost.Missing = append(lost.Missing, status.ReplicaID)
 		}
 	}

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -31,10 +33,11 @@ type Replica struct {
 	life          *lifetime
 	leaderWatch   *leaderWatch
 	changeLock    *changeLock
-	certificates  trust.Certificates
+	certificates  *trust.Certificates
 	raftSettings  raftSettings
 	dials         dialMonitor
 	stateHashes   stateHashes
+	scrubber      *logScrubber
 	draining      atomic.Bool
 	joinObstacles atomic.Pointer[joinObstacles]
 
@@ -52,6 +55,7 @@ type Replica struct {
 	quorumWatch   *quorumWatch
 	health        *healthMonitor
 	stateComparer *stateComparer
+	repairWatch   *repairWatch // nil for a lone replica
 
 	// These parts are interfaces, since a lone replica has its own implementation of them.
 	network       network
@@ -61,8 +65,10 @@ type Replica struct {
 	// because the leader's process had died.
 	countEarlyElections func() uint64
 
-	restoreMu sync.Mutex // held while a snapshot is received and installed
-	shutdown  shutdownState
+	restoreMu      sync.Mutex                // held while a snapshot is received and installed
+	restoreBegunAt atomic.Pointer[time.Time] // when the leadership was suspended for a restore; nil without one
+	followers      *raftnet.Followers        // nil for a lone replica
+	shutdown       shutdownState
 }
 
 // shutdownState has what Shutdown must stop, in this order, and the progress of the shutdown.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -14,7 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// restoreTimeout is the timeout for passing a verified snapshot to Raft and replicating it to a quorum.
+// restoreTimeout is the timeout for passing a verified snapshot to Raft.
 const restoreTimeout = time.Minute
 
 const (
@@ -103,12 +104,17 @@ func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force boo
 		return fsm.SnapshotInfo{}, err
 	}
 	defer r.changeLock.unlock()
+	if err := r.checkCanRestore(ctx, received); err != nil {
+		return fsm.SnapshotInfo{}, err
+	}
 	// Suspend the leadership, so that nothing more is proposed: the state that RewriteSnapshot reads
 	// below must be the final one of this generation.
 	if !r.leader.suspend(term) {
 		return fsm.SnapshotInfo{}, ErrNoLeader
 	}
+	r.restoreBegunAt.Store(new(time.Now()))
 	defer func() {
+		r.restoreBegunAt.Store(nil)
 		if r.life.failure() == nil { // do not resume on a failed replica: Raft never answers a leadership that starts during its shutdown
 			r.leader.resume()
 		}
@@ -178,8 +184,8 @@ func (r *Replica) stageSnapshot(ctx context.Context, from io.Reader) (datadir.St
 }
 
 // installSnapshot passes a snapshot that was rewritten for the next generation to Raft, and returns
-// when a majority has it or the leadership is lost. It ignores the caller's context, since leader work
-// must not resume before the outcome of the restore is known.
+// when a majority has it, the leadership is lost, or it is hopeless. It ignores the caller's context, since
+// leader work must not resume before the outcome of the restore is known.
 func (r *Replica) installSnapshot(file datadir.StagedFile, info fsm.SnapshotInfo) error {
 	size, err := file.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -189,11 +195,18 @@ func (r *Replica) installSnapshot(file datadir.StagedFile, info fsm.SnapshotInfo
 		return err
 	}
 	r.logger.Info("restoring a snapshot", "generation", info.Generation, "index", info.Index, "bytes", size)
-	return r.life.blockingCalls.await(context.Background(), func() error {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	go func() { cancel(r.awaitHopelessRestore(ctx, size)) }()
+	err = r.life.blockingCalls.await(ctx, func() error {
 		return r.restoreInRaft(&raft.SnapshotMeta{
 			Version: raft.SnapshotVersionMax, Index: info.Index, Term: info.Term, Size: size,
 		}, file, info.Generation)
 	})
+	if errors.Is(err, context.Canceled) {
+		return r.stopForOpenRestore(context.Cause(ctx))
+	}
+	return err
 }
 
 // restoreInRaft records on the disk that a restore is pending, has Raft install the snapshot, and
@@ -211,8 +224,7 @@ func (r *Replica) restoreInRaft(meta *raft.SnapshotMeta, file io.Reader, generat
 	}
 	err := r.raft.Restore(meta, file, restoreTimeout)
 	if err != nil && (r.store.View().Generation() == generation || r.dir.NewestSnapshot().Index > lastIndex || r.life.failure() != nil) {
-		r.life.fail(fmt.Errorf("%w: %w; start the replica again, which keeps or drops the restore", ErrRestoreOpen, err))
-		return &UnknownOutcomeError{Cause: fmt.Errorf("restore: %w", err)}
+		return r.stopForOpenRestore(err)
 	}
 	if unmarked := r.dir.EndRestore(); unmarked != nil {
 		r.life.fail(unmarked)
@@ -220,8 +232,17 @@ func (r *Replica) restoreInRaft(meta *raft.SnapshotMeta, file io.Reader, generat
 			return &UnknownOutcomeError{Cause: fmt.Errorf("restore: %w", unmarked)}
 		}
 	}
-	if err != nil {
+	switch {
+	case err == nil:
+		return nil
+	case r.raft.State() != raft.Leader || errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return fmt.Errorf("%w: nothing was restored: %w", ErrNoLeader, err)
 	}
-	return nil
+	return fmt.Errorf("%w: nothing was restored: %w", ErrMembership, err)
+}
+
+// stopForOpenRestore stops the replica, and returns the error for the operator who has asked for the restore.
+func (r *Replica) stopForOpenRestore(cause error) error {
+	r.life.fail(fmt.Errorf("%w: %w; start the replica again, which keeps or drops the restore", ErrRestoreOpen, cause))
+	return &UnknownOutcomeError{Cause: fmt.Errorf("restore: %w", cause)}
 }

@@ -50,7 +50,11 @@ func (s replicaService) Confirm(context.Context, *slimcppb.ConfirmRequest) (*sli
 
 func (s replicaService) Describe(_ context.Context, request *slimcppb.DescribeRequest) (*slimcppb.ReplicaDescription, error) {
 	s.doubtVoters(request.GetMissedReplicaIds())
-	return s.describe(), nil
+	description := s.describe()
+	if request.GetWithRoom() {
+		description.FreeBytes = s.dir.FreeBytes()
+	}
+	return description, nil
 }
 
 func (s replicaService) Join(ctx context.Context, request *slimcppb.JoinRequest) (*slimcppb.JoinResponse, error) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
@@ -13,6 +14,9 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
+
+// replayBatchBytes is how many bytes of entries are applied at once at the start.
+const replayBatchBytes = 256 << 10
 
 // stateMachine hands committed entries to the store. Raft calls it from one
 // goroutine at a time.
@@ -34,7 +38,14 @@ type stateMachine struct {
 	// restorePending, if not nil, reports whether an operator's restore may still be dropped.
 	restorePending func() bool
 
+	// onOwnSnapshot, if not nil, is called with the id of each snapshot that is taken of this state.
+	onOwnSnapshot func(id string)
+
+	mu         sync.Mutex // held while the state changes, since replayCommitted runs beside Raft
 	leaderTerm uint64
+	// stateIndex is the last entry that was applied since the last snapshot was restored, and raftIndex
+	// the last that Raft has handed over. Raft is behind after replayCommitted.
+	stateIndex, raftIndex uint64
 	// stopErr is set once an entry could not be applied. Nothing is applied and
 	// no snapshot is taken after it: the state would diverge from the log.
 	stopErr error
@@ -48,6 +59,35 @@ func (m *stateMachine) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Lo
 // ApplyBatch returns a []fsm.Result for each entry, nil for one that was not
 // applied.
 func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.raftIndex = logs[len(logs)-1].Index
+	return m.apply(logs)
+}
+
+// replayCommitted applies the entries that are known to be committed. Raft does so only once it has a
+// leader, so a replica that restarts without a quorum would show no more than its last snapshot.
+func (m *stateMachine) replayCommitted(logs raft.LogStore, after, upTo uint64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var batch []*raft.Log
+	batchBytes := 0
+	for index := max(after, m.stateIndex) + 1; index <= upTo && m.stopErr == nil; index++ {
+		entry := &raft.Log{}
+		if err := logs.GetLog(index, entry); err != nil {
+			return raftlog.Damaged(fmt.Errorf("%w: log entry %d cannot be read: %w", ErrStoreFailed, index, err))
+		}
+		batch, batchBytes = append(batch, entry), batchBytes+len(entry.Data)+raftlog.EntryOverheadBytes
+		if index == upTo || batchBytes >= replayBatchBytes {
+			m.apply(batch)
+			batch, batchBytes = nil, 0
+		}
+	}
+	return m.stopErr
+}
+
+// apply applies the entries that the state lacks. The caller holds mu.
+func (m *stateMachine) apply(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	if m.stopErr != nil {
 		return responses
@@ -56,7 +96,7 @@ func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	positions := make([]int, 0, len(logs))
 	var undecodable error
 	for i, log := range logs {
-		if log.Type != raft.LogCommand {
+		if log.Type != raft.LogCommand || log.Index <= m.stateIndex {
 			continue
 		}
 		entry := &slimcppb.Entry{}
@@ -77,7 +117,8 @@ func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	} else if undecodable != nil {
 		m.stop(undecodable)
 	}
-	if last := logs[len(logs)-1]; m.stopErr == nil && m.onApplied != nil {
+	last := logs[len(logs)-1]
+	if m.stateIndex = max(m.stateIndex, last.Index); m.stopErr == nil && m.onApplied != nil {
 		m.onApplied(last.Index, last.Term)
 	}
 	m.runChangeCallbacks()
@@ -101,17 +142,24 @@ func (m *stateMachine) runChangeCallbacks() {
 
 // Snapshot captures the state in O(1). The snapshot is written concurrently with Apply.
 func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if m.stopErr != nil {
 		return nil, m.stopErr
+	}
+	if m.raftIndex < m.stateIndex { // Raft would give the snapshot its own, lower index.
+		return nil, raft.ErrNothingNewToSnapshot
 	}
 	if m.restorePending != nil && m.restorePending() { // A snapshot would delete what undoes the restore.
 		return nil, errors.New("a restore is under way")
 	}
-	return stateSnapshot(m.store.Capture().Write), nil
+	return stateSnapshot{write: m.store.Capture().Write, onBegin: m.onOwnSnapshot}, nil
 }
 
 // Restore replaces the state by a snapshot, which the store verifies first.
 func (m *stateMachine) Restore(snapshot io.ReadCloser) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	var from io.Reader = snapshot
 	if m.onSnapshotProgress != nil {
 		from = watchedReader{snapshot, func() error { m.onSnapshotProgress(); return nil }}
@@ -125,6 +173,7 @@ func (m *stateMachine) Restore(snapshot io.ReadCloser) error {
 		}
 		return err
 	}
+	m.stateIndex, m.raftIndex = 0, 0
 	if m.onRestored != nil {
 		if err := m.onRestored(); err != nil {
 			m.stop(err)
@@ -136,10 +185,16 @@ func (m *stateMachine) Restore(snapshot io.ReadCloser) error {
 }
 
 // stateSnapshot implements raft.FSMSnapshot with a function that writes a captured state.
-type stateSnapshot func(io.Writer) error
+type stateSnapshot struct {
+	write   func(io.Writer) error
+	onBegin func(id string) // may be nil
+}
 
-func (write stateSnapshot) Persist(sink raft.SnapshotSink) error {
-	if err := write(sink); err != nil {
+func (s stateSnapshot) Persist(sink raft.SnapshotSink) error {
+	if s.onBegin != nil {
+		s.onBegin(sink.ID())
+	}
+	if err := s.write(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()

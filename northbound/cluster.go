@@ -198,7 +198,10 @@ func (s *Service) streamJoinProgress(stream grpc.ServerStreamingServer[slimcppb.
 	ticks := time.Tick(joinPollInterval)
 	reported := ""
 	for {
-		progress := s.joinProgress(stream.Context())
+		progress, err := s.joinProgress(stream.Context())
+		if err != nil {
+			return s.membershipErrorStatus(err)
+		}
 		if progress.GetLine() != reported {
 			reported = progress.GetLine()
 			if err := stream.Send(progress); err != nil {
@@ -220,8 +223,8 @@ func (s *Service) streamJoinProgress(stream grpc.ServerStreamingServer[slimcppb.
 // date. While others write, it is always a few behind.
 const maxJoinLag = 100
 
-// joinProgress returns how far this replica's join has got.
-func (s *Service) joinProgress(ctx context.Context) *slimcppb.JoinProgress {
+// joinProgress returns how far this replica's join has got, or why it will never vote.
+func (s *Service) joinProgress(ctx context.Context) (*slimcppb.JoinProgress, error) {
 	seen := s.cluster.Status(ctx)
 	progress := &slimcppb.JoinProgress{ReplicaId: seen.ReplicaID, ClusterId: seen.ClusterID}
 	var own, leader *cluster.MemberStatus
@@ -236,12 +239,16 @@ func (s *Service) joinProgress(ctx context.Context) *slimcppb.JoinProgress {
 	}
 	if own == nil {
 		progress.Line = "added, replicating the log"
-		return progress
+		return progress, nil
 	}
 	progress.Role = raftRoleOf(*own, seen.LeaderID)
 	switch {
-	case own.Voter:
+	case own.Corruption != "" || own.DiskProblem != "":
+		return nil, fmt.Errorf("%w: %s is a member, but takes no part: %s", cluster.ErrMembership, own.ReplicaID, own.Problem)
+	case own.Voter && seen.LeaderWorks:
 		progress.Line, progress.Done = "votes", true
+	case own.Voter:
+		progress.Line = "has a vote, waiting to catch up with a leader"
 	case own.Demoted:
 		progress.Line, progress.Done = "is a member without a vote: an operator keeps it so (cluster promote gives it one)", true
 	case leader == nil:
@@ -252,5 +259,5 @@ func (s *Service) joinProgress(ctx context.Context) *slimcppb.JoinProgress {
 		progress.Line = "is a member without a vote and up to date: it votes when it has been healthy for cluster.autopilot.stabilization_time"
 		progress.VoteInMs = new(seen.StabilizationTime.Milliseconds())
 	}
-	return progress
+	return progress, nil
 }

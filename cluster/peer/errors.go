@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Errors of a refused connection.
@@ -32,6 +32,8 @@ var (
 	ErrCertificate = errors.New("certificate of another replica")
 	// ErrUnproven: the other side did not prove that it is the member that it claims to be.
 	ErrUnproven = errors.New("no proof of membership")
+	// ErrKeyRefused: the other side has refused this replica with ErrUnproven, which it wraps.
+	ErrKeyRefused = fmt.Errorf("%w", ErrUnproven)
 	// ErrClosed: the port is closed.
 	ErrClosed = errors.New("cluster port is closed")
 )
@@ -70,7 +72,11 @@ func refusalError(answer *slimcppb.HelloAnswer, address string) error {
 	if refusal == slimcppb.Refusal_REFUSAL_NONE {
 		return nil
 	}
-	return fmt.Errorf("%s refused the connection: %s%.0w", address, answer.GetReason(), cmp.Or(refusalErrors[refusal], ErrWrongProtocol))
+	kind := cmp.Or(refusalErrors[refusal], ErrWrongProtocol)
+	if refusal == slimcppb.Refusal_REFUSAL_UNPROVEN {
+		kind = ErrKeyRefused
+	}
+	return fmt.Errorf("%s refused the connection: %s%.0w", address, answer.GetReason(), kind)
 }
 
 // foreignProtocolError means that the other side sent data of another protocol.

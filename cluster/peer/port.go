@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/internal/sleep"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -367,18 +367,22 @@ func (p *Port) DialVia(ctx context.Context, kind slimcppb.ConnectionKind, addres
 	return p.dial(ctx, dialTarget{address, via}, p.newHello(kind, ""))
 }
 
-// Ask finds out which replica is at an address, and closes the connection again. It sends a Hello
-// without a cluster id, so the other side stores nothing about the caller and does not dial it in
-// return. A refusal identifies the replica too. Ask returns nil if nobody answered, or the answer had
-// no proof of membership.
+// Ask finds out which replica is at an address, and closes the connection again. A refusal identifies
+// the replica too. Ask returns nil if nobody answered, or the answer had no proof of membership.
 func (p *Port) Ask(ctx context.Context, address string) *slimcppb.HelloAnswer {
-	hello := p.newHello(slimcppb.ConnectionKind_CONNECTION_KIND_RPC, "")
-	hello.ClusterId = ""
-	conn, answer, err := p.dial(ctx, dialTarget{address, address}, hello)
+	conn, answer, err := p.DialAsNonMember(ctx, address)
 	if err == nil {
 		_ = conn.Close()
 	}
 	return answer
+}
+
+// DialAsNonMember opens a connection for gRPC with a Hello that has no cluster id. So the other side asks
+// for no proof of membership, stores nothing about the caller, and does not dial it in return.
+func (p *Port) DialAsNonMember(ctx context.Context, address string) (net.Conn, *slimcppb.HelloAnswer, error) {
+	hello := p.newHello(slimcppb.ConnectionKind_CONNECTION_KIND_RPC, "")
+	hello.ClusterId = ""
+	return p.dial(ctx, dialTarget{address, address}, hello)
 }
 
 func (p *Port) newHello(kind slimcppb.ConnectionKind, wanted string) *slimcppb.Hello {
@@ -430,6 +434,9 @@ func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wa
 				return a.conn, a.answer, nil
 			}
 			failures[a.target] = a.err
+			if other := a.answer.GetReplicaId(); a.target > 0 && other != "" && other != wanted { // Its refusal is not that of the wanted one.
+				failures[a.target] = ErrOtherReplica
+			}
 		case <-ctx.Done():
 			silent := slices.Index(failures, nil)
 			failures[silent] = fmt.Errorf("no answer from %s or its name server: %w", targets[silent].address, ctx.Err())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // newRecover makes the command for a cluster that has lost its quorum. The command works on
@@ -19,17 +22,18 @@ import (
 func newRecover() *cobra.Command {
 	var file string
 	var sure bool
+	var blocked []string
 	command := &cobra.Command{
 		Use:   "recover",
 		Short: "Make a stopped replica the only member of its cluster, when a quorum is lost for good",
 		Long: "Make a stopped replica the only member of its cluster, when a quorum is lost for good. This is for disaster recovery. " +
 			"The command works on the data directory that the replica's configuration file names. " +
 			"Without --yes it only says what it would do. What only the other members had is lost; " +
-			"their ids never join again: set their data directories aside and let them join as new members. " +
+			"their old data directories never join again, but they may return with empty ones. " +
 			"The data directory is copied first.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			options, err := recoverOptions(command.Context(), file)
+			options, err := recoverOptions(command.Context(), file, blocked)
 			if err != nil {
 				return err
 			}
@@ -45,12 +49,13 @@ func newRecover() *cobra.Command {
 	}
 	command.Flags().StringVarP(&file, "config", "c", "", "configuration `file` of the replica")
 	command.Flags().BoolVar(&sure, "yes", false, "do it")
-	// The flag was defined just above; the only error is that it does not exist.
+	command.Flags().StringSliceVar(&blocked, "block", nil, "`names` of members that must not return, as for a stolen machine")
+	// The flag was defined above; the only error is that it does not exist.
 	_ = command.MarkFlagRequired("config")
 	return command
 }
 
-func recoverOptions(ctx context.Context, file string) (cluster.RecoverOptions, error) {
+func recoverOptions(ctx context.Context, file string, blocked []string) (cluster.RecoverOptions, error) {
 	settings, err := loadConfig(ctx, file)
 	if err != nil {
 		return cluster.RecoverOptions{}, err
@@ -58,8 +63,11 @@ func recoverOptions(ctx context.Context, file string) (cluster.RecoverOptions, e
 	if settings.Cluster == nil {
 		return cluster.RecoverOptions{}, errors.New(file + ": no cluster section: a lone replica has no quorum to lose")
 	}
+	if len(blocked) > 0 && settings.Cluster.PeerIdentity.Mode != config.IdentityRequire {
+		return cluster.RecoverOptions{}, errors.New("--block would keep nobody out, since only cluster.tls.peer_identity.mode require ties a name to a certificate")
+	}
 	return cluster.RecoverOptions{
-		DataDir: settings.Cluster.DataDir, Advertise: settings.Cluster.Advertise, Logger: hclog.NewNullLogger(),
+		DataDir: settings.Cluster.DataDir, Advertise: settings.Cluster.Advertise, Block: blocked, Logger: hclog.NewNullLogger(),
 	}, nil
 }
 
@@ -70,6 +78,7 @@ func recoveryDocument(recovery cluster.Recovery, options cluster.RecoverOptions)
 	}
 	return map[string]any{
 		"recovered": !options.DryRun, "replica_id": recovery.ReplicaID, "cluster_id": recovery.ClusterID, "former_members": members,
+		"may_return": append([]string{}, recovery.MayReturn...),
 		"last_index": recovery.LastIndex, "cut_entries": recovery.Cut, "cut_message": recovery.CutReason,
 		"generation": recovery.State.Generation, "index": recovery.State.Index, "backup": recovery.Backup,
 	}
@@ -82,9 +91,12 @@ func printRecovery(to io.Writer, recovery cluster.Recovery, options cluster.Reco
 		if !member.Voter {
 			role = "non-voter"
 		}
-		fate := "its id never joins again"
-		if member.ReplicaID == recovery.ReplicaID {
+		fate := "its id never joins again, and its name is blocked"
+		switch {
+		case member.ReplicaID == recovery.ReplicaID:
 			fate = "the only member from now on, at " + options.Advertise
+		case slices.Contains(recovery.MayReturn, fsm.ReplicaName(member.ReplicaID)):
+			fate = "its id never joins again; it may return with an empty data directory"
 		}
 		fmt.Fprintf(to, "  %s at %s (%s): %s\n", member.ReplicaID, member.Address, role, fate)
 	}

@@ -26,7 +26,7 @@ func run(t *testing.T, c Source, dir string, life time.Duration) int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), life)
 	defer cancel()
-	NewSchedule(c, config.Snapshots{Path: dir, Interval: time.Hour, Retain: 3}, hclog.NewNullLogger()).Run(ctx)
+	NewSchedule(c, config.Snapshots{Path: dir, Interval: time.Hour, Retain: 3}, hclog.NewNullLogger()).Run(ctx, nil)
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func TestAShortIntervalDoesNotWaitForTheStartDelay(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
 		dir := t.TempDir()
-		NewSchedule(snapshottest.NewBusyReplica("c"), config.Snapshots{Path: dir, Interval: 10 * time.Second, Retain: 3}, hclog.NewNullLogger()).Run(ctx)
+		NewSchedule(snapshottest.NewBusyReplica("c"), config.Snapshots{Path: dir, Interval: 10 * time.Second, Retain: 3}, hclog.NewNullLogger()).Run(ctx, nil)
 		if files, err := os.ReadDir(dir); len(files) != 1 {
 			t.Errorf("%d files after an interval: %v", len(files), err)
 		}
@@ -107,7 +107,7 @@ func TestStatusHasTheAgeOfTheLastSnapshotAndSaysThatTheNextHasFailed(t *testing.
 			t.Errorf("without a schedule the status is %v", status)
 		}
 		schedule := NewSchedule(c, config.Snapshots{Path: dir, Interval: time.Hour, Retain: 3}, hclog.NewNullLogger())
-		go schedule.Run(t.Context())
+		go schedule.Run(t.Context(), nil)
 		after := func(passed time.Duration, want *slimcppb.SnapshotSchedule) {
 			t.Helper()
 			time.Sleep(passed)
@@ -136,7 +136,7 @@ func TestADirectoryThatHangsFailsTheScheduleUntilItReturns(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		release := snapshottest.Hang(s)
-		go s.Run(ctx)
+		go s.Run(ctx, nil)
 		if <-time.After(2*maxDirectoryWait + startDelay + time.Second); !s.Status().GetFailing() || s.failures.Load() != 1 {
 			t.Errorf("after a start with a directory that hangs: %v, %d failures", s.Status(), s.failures.Load())
 		}
@@ -165,7 +165,7 @@ func TestAShortScheduleDoesNotBlameTheDirectoryForAMissingLeader(t *testing.T) {
 		var log strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		NewSchedule(leaderlessCluster{snapshottest.NewBusyReplica("c")}, settings, hclog.New(&hclog.LoggerOptions{Output: &log})).Run(ctx)
+		NewSchedule(leaderlessCluster{snapshottest.NewBusyReplica("c")}, settings, hclog.New(&hclog.LoggerOptions{Output: &log})).Run(ctx, nil)
 		if <-time.After(time.Minute); strings.Contains(log.String(), "ERROR") || !strings.Contains(log.String(), "no scheduled snapshot") {
 			t.Errorf("the log is %.400s", log.String())
 		}

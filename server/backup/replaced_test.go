@@ -103,7 +103,7 @@ func TestReplacedStatesOutlastTheScheduleAndLaterRestoresForAMonth(t *testing.T)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Hour)
 		defer cancel()
 		schedule := config.Snapshots{Path: r.settings.Path, Interval: time.Hour, Retain: 3}
-		NewSchedule(u.cluster.BusyReplica, schedule, hclog.NewNullLogger()).Run(ctx)
+		NewSchedule(u.cluster.BusyReplica, schedule, hclog.NewNullLogger()).Run(ctx, nil)
 		if all, err := os.ReadDir(r.settings.Path); len(all) != 4+3 {
 			t.Errorf("%d files after ten scheduled snapshots: %v", len(all), err)
 		}

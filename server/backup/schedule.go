@@ -20,7 +20,6 @@ import (
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/files/durable"
 	"github.com/slim-cp/slim-cp/internal/files/filecall"
-	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/server/backup/snapshotname"
 )
@@ -69,8 +68,8 @@ func NewSchedule(replica Source, settings config.Snapshots, logger hclog.Logger)
 	}
 }
 
-// Run saves snapshots at the configured interval until the context ends.
-func (s *Schedule) Run(ctx context.Context) {
+// Run saves snapshots at the configured interval, and for each value from due, until the context ends.
+func (s *Schedule) Run(ctx context.Context, due <-chan struct{}) {
 	if s.settings.Interval <= 0 {
 		return
 	}
@@ -82,7 +81,13 @@ func (s *Schedule) Run(ctx context.Context) {
 	})
 	// The first interval counts from the newest file, so that restarts do not postpone the next snapshot.
 	newest := cmp.Or(s.upToDateAt.Load(), &time.Time{})
-	for wait := min(max(newest.Add(interval).Sub(s.now()), startDelay), interval); sleep.For(ctx, wait); wait = interval {
+	for wait := min(max(newest.Add(interval).Sub(s.now()), startDelay), interval); ; wait = interval {
+		select {
+		case <-time.After(wait):
+		case <-due:
+		case <-ctx.Done():
+			return
+		}
 		if s.view().ClusterID() == "" {
 			continue // There is nothing to save before the replica is a member.
 		}

@@ -27,10 +27,9 @@ func (p Position) Contradicts(other Position) bool {
 func (d *Dir) FenceForConflict(finding string) error {
 	known := d.LastCommitted()
 	if known == d.InstalledSnapshot() && !d.logHas(known) {
-		d.Fence("it has a restore that did not take effect on the other replicas: replace this replica; " + finding)
+		d.Fence(fenceDroppedRestore + " on the other replicas: " + finding)
 	} else {
-		d.Fence(fmt.Sprintf("changes that were acknowledged are lost on the other replicas, and are in this one's log: "+
-			"%s; the entries here are committed up to index %d", finding, known.Index))
+		d.Fence(fmt.Sprintf("%s: %s; the entries here are committed up to index %d", fenceOnlyCopy, finding, known.Index))
 	}
 	return fmt.Errorf("%w: %s", ErrDropsCommitted, finding)
 }
@@ -86,7 +85,7 @@ func (s *committedGuardLogs) GetLog(index uint64, log *raft.Log) error {
 	// Read it again, since the end of the log may have been replaced meanwhile. A snapshot is listed
 	// before the entries that it covers are deleted.
 	if err = s.LogStore.GetLog(index, log); errors.Is(err, raft.ErrLogNotFound) && index > s.dir.snapshots.newest().Index {
-		return fmt.Errorf("%w: %s is damaged: log entry %d is missing", raftlog.ErrFailed, s.dir.root.path(raftlog.FileName), index)
+		return raftlog.Damaged(fmt.Errorf("%w: %s is damaged: log entry %d is missing", raftlog.ErrFailed, s.dir.root.path(raftlog.FileName), index))
 	}
 	return err
 }

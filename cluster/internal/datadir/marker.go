@@ -25,7 +25,15 @@ const (
 	removedFile = "removed"
 )
 
-const fencedMessage = "this replica is fenced: it keeps its log and takes no part in Raft until an operator removes or recovers it"
+// The words in fencedFile that tell the kinds of fences apart. They are stored data, and must not change.
+const (
+	// FenceLostEntries means that the replica is the outdated one.
+	FenceLostEntries    = "it has lost entries and votes"
+	fenceDroppedRestore = "it has a restore that did not take effect"
+	fenceOnlyCopy       = "changes that were acknowledged are lost on the other replicas, and are in this one's log"
+)
+
+const fencedMessage = "this replica is fenced, and takes no part in Raft: unless it repairs itself, see \"slim-cp troubleshoot a-replica-is-fenced\""
 
 // marker is a flag on a replica, such as "fenced", that is stored in a file and so survives restarts.
 // The file contains the reason; only the first reason is kept.
@@ -94,7 +102,7 @@ func (d *Dir) CorruptionReason() string {
 	return cmp.Or(reasonOf(&d.fenced.persistedReason), reasonOf(&d.diverged.persistedReason))
 }
 
-// Fence takes the replica out of Raft, also after restarts, until an operator removes or recovers it.
+// Fence takes the replica out of Raft, also after restarts, until it repairs itself or an operator acts.
 // It may be called from a callback of the Raft library.
 func (d *Dir) Fence(reason string) {
 	if d.FenceReason() != "" {

@@ -45,7 +45,7 @@ func TestASnapshotWithTheFilesOfAnotherIsNotSent(t *testing.T) {
 func TestAnOlderSnapshotStandsInOnlyIfTheLogGoesOnFromIt(t *testing.T) {
 	for newest, want := range map[uint64]int{5: 1, 6: 0} {
 		dir := withSnapshots(t, 2, newest)
-		must.Succeed(t, errors.Join(os.RemoveAll(dir.snapshots.folders.path(listed(t, dir)[0])), dir.Repair()))
+		must.Succeed(t, errors.Join(os.RemoveAll(dir.snapshots.folders.path(listed(t, dir)[0])), dir.Mend()))
 		if left := listed(t, dir); len(left) != want {
 			t.Errorf("without the snapshot at index %d, Raft sees %v", newest, left)
 		}
@@ -102,7 +102,7 @@ func TestMembersThatChangeWhileTheReplicaRunsAreNoticedWithoutAChecksum(t *testi
 	dir := withSnapshots(t, 4)
 	folders, id := dir.snapshots.folders, listed(t, dir)[0]
 	replaceIn(t, folders.path(id, metaFile), `"ID":"a"`, `"ID":"b"`)
-	must.Succeed(t, errors.Join(os.Remove(folders.path(id, metaSumFile)), dir.Repair()))
+	must.Succeed(t, errors.Join(os.Remove(folders.path(id, metaSumFile)), dir.Mend()))
 	if dir.SnapshotDamage() == nil {
 		t.Error("no new snapshot is due")
 	}

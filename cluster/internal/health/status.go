@@ -39,8 +39,14 @@ type Status struct {
 	LastWrite time.Duration
 	// DiskProblem is why the member's last write to its log failed, or "" if it succeeded.
 	DiskProblem string
-	Sessions    uint64
-	Draining    bool
+	// LogDamage is what the member has found wrong with its log, or "". It still votes.
+	LogDamage string
+	// FreeBytes is the room on the member's disk; nil if not known.
+	FreeBytes *uint64
+	// RefusesObserver is true if the member runs, but takes the polling replica for an outdated one.
+	RefusesObserver bool
+	Sessions        uint64
+	Draining        bool
 	// Ports counts the connections of the member's listeners; nil if it reports none.
 	Ports *slimcppb.PortCounters
 	// Demoted is true if an operator has demoted the member, so that autopilot does not promote it.
@@ -86,6 +92,7 @@ func FromDescription(member Member, d *slimcppb.ReplicaDescription) Status {
 		WallClock: time.Unix(0, d.GetTimeUnixNanos()), MemoryLimit: d.GetMemoryLimitBytes(), Roles: d.GetRoles(), Term: d.GetTerm(),
 		Snapshots: d.GetSnapshots(), FirstCertificate: d.GetFirstCertificate(), WriteTime: -1, DialledMsAgo: d.GetDialledMsAgo(),
 	}
+	status.LogDamage, status.FreeBytes = d.GetLogDamage(), d.FreeBytes
 	status.Ready = d.GetReady() && !d.GetDraining() // A replica that is stopping accepts no nodes.
 	status.ReportedProblem, status.LeaderID, status.CannotCallLeader = d.GetProblem(), d.GetLeaderId(), d.GetMissesLeader()
 	if d.LastContactMs != nil {
@@ -106,6 +113,9 @@ func Unreachable(member Member, cause string) Status {
 	status.Reason, status.Problem = slimcppb.Reason_REASON_REPLICA_UNREACHABLE, "cannot be reached: "+cause
 	return status
 }
+
+// Runs reports whether the member answers, if only with a refusal.
+func (s *Status) Runs() bool { return s.Answers() || s.RefusesObserver }
 
 // Answers reports whether the member has described itself.
 func (s *Status) Answers() bool { return s.BootID != "" }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -47,8 +48,8 @@ func (o Observer) Judge(m *Status) {
 		m.Reason, m.Problem = slimcppb.Reason_REASON_REPLICA_CORRUPT, m.Corruption
 	case m.Draining:
 		m.Reason, m.Problem = slimcppb.Reason_REASON_REPLICA_STOPPING, "it is shutting down"
-	case m.DiskProblem != "":
-		m.Reason, m.Problem = slimcppb.Reason_REASON_REPLICA_DISK_FAILED, m.DiskProblem
+	case m.DiskProblem != "" || m.LogDamage != "":
+		m.Reason, m.Problem = slimcppb.Reason_REASON_REPLICA_DISK_FAILED, cmp.Or(m.DiskProblem, m.LogDamage)
 	default:
 		m.setOtherProblem(o.findOtherProblem(m))
 	}
@@ -98,7 +99,7 @@ func (o Observer) logIsStalled(m *Status) bool {
 // FailureTolerance returns how many more voters may fail, and whether the quorum is already lost.
 // leaderID is the leader that this replica knows, or "".
 func FailureTolerance(members []Status, leaderID string) (more int, lost bool) {
-	voters, answering := CountVoters(members, func(m Status) bool { return m.Answers() })
+	voters, answering := CountVoters(members, func(m Status) bool { return m.Runs() })
 	_, good := CountVoters(members, func(m Status) bool { return m.Healthy && m.Ready })
 	needed := voters/2 + 1
 	if slices.ContainsFunc(members, func(m Status) bool { return m.Leader && m.Healthy }) {

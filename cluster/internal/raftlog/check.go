@@ -29,6 +29,7 @@ const (
 	elementBytes       = 16 // an element's header, in a leaf or a branch page
 	metaBytes          = 64
 	metaChecksumOffset = 56 // a meta page's checksum covers the bytes before this offset
+	indexBytes         = 8  // the key of a log entry
 	bucketHeadBytes    = 16 // a bucket's root page and sequence number
 	branchPage         = 0x01
 	leafPage           = 0x02
@@ -63,7 +64,10 @@ func checkAndMeasure(path string, size *Size) error {
 	if info.Size() == 0 {
 		return nil
 	}
-	check := fileCheck{file: file, fileBytes: uint64(info.Size()), logSize: size}
+	check := fileCheck{file: file, fileBytes: uint64(info.Size()), onEntry: func(index uint64, encoded []byte) error {
+		size.add(index, uint64(indexBytes+len(encoded)+elementBytes))
+		return nil
+	}}
 	if err := check.run(); err != nil {
 		return damagedFileError(path, err)
 	}
@@ -79,7 +83,9 @@ type fileCheck struct {
 	pageCount    uint64 // all pages in use have smaller ids
 	visitedPages []bool // indexed by page id
 	buffer       []byte // holds the page that was read last
-	logSize      *Size
+	// onEntry is called for each entry from the index fromKey on. Its error ends the walk.
+	onEntry func(index uint64, encoded []byte) error
+	fromKey []byte
 }
 
 // boltMeta has the fields of a bbolt meta page that the check needs.
@@ -180,11 +186,13 @@ var logBuckets = map[string]func(c *fileCheck, key, value []byte) error{
 }
 
 func (c *fileCheck) checkEntry(key, value []byte) error {
-	if len(key) != 8 {
+	if len(key) != indexBytes {
 		return fmt.Errorf("an index of %d bytes", len(key))
 	}
-	c.logSize.add(binary.BigEndian.Uint64(key), uint64(len(key)+len(value)+elementBytes))
-	return nil
+	if bytes.Compare(key, c.fromKey) < 0 {
+		return nil
+	}
+	return c.onEntry(binary.BigEndian.Uint64(key), value)
 }
 
 func (c *fileCheck) checkStableValue(key, value []byte) error {
@@ -276,6 +284,9 @@ func (c *fileCheck) walkBranch(p page, within keyRange, visit func(flags uint32,
 		below := keyRange{from: child.key, to: within.to}
 		if i+1 < len(children) {
 			below.to = children[i+1].key
+		}
+		if below.to != nil && bytes.Compare(below.to, c.fromKey) <= 0 {
+			continue
 		}
 		if err := c.walk(child.id, below, visit); err != nil {
 			return err

@@ -38,13 +38,18 @@ func (s checksummedLogs) GetLog(index uint64, log *raft.Log) error {
 	if err := s.LogStore.GetLog(index, log); err != nil {
 		return err
 	}
+	return verifyEntry(index, log)
+}
+
+// verifyEntry returns ErrFailed unless a stored entry has its index and checksum. It removes the checksum.
+func verifyEntry(index uint64, log *raft.Log) error {
 	sum := log.Extensions
 	log.Extensions = nil
 	if len(sum) == 0 && log.Index == index {
 		return nil
 	}
 	if len(sum) != checksumBytes || log.Index != index || binary.BigEndian.Uint64(sum) != checksum(log) {
-		return fmt.Errorf("%w: log entry %d is damaged", ErrFailed, index)
+		return Damaged(fmt.Errorf("%w: log entry %d is damaged", ErrFailed, index))
 	}
 	return nil
 }

@@ -118,8 +118,22 @@ func (f *logFile) write(commit func() error) error {
 	return commitErr
 }
 
-// check returns an error if the file is gone or has failed. It does not wait for a write, which has
-// just checked the file itself.
+// whileUnchanged checks the file, and keeps writes away while it is read.
+func (f *logFile) whileUnchanged(read func(file *os.File, fileBytes int64) error) error {
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
+	if err := f.checkLocked(); err != nil {
+		return err
+	}
+	info, err := f.file.Stat()
+	if err != nil {
+		return err
+	}
+	return read(f.file, info.Size())
+}
+
+// check returns an error if the file is gone or has failed. It does not wait for a write or a scrub,
+// which has just checked the file itself.
 func (f *logFile) check() error {
 	if !f.writeMu.TryLock() {
 		return errors.Join(loadError(&f.failure), loadError(&f.gone))

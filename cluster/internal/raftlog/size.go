@@ -76,6 +76,16 @@ func (s *Size) Bytes() uint64 {
 	return s.total
 }
 
+// lastIndex returns the index of the newest entry, or 0 if there is none.
+func (s *Size) lastIndex() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.spans) == 0 {
+		return 0
+	}
+	return s.spans[len(s.spans)-1].last
+}
+
 // Fitting returns how many of the newest entries fit into the given bytes, rounded down to whole spans,
 // and at least 1.
 func (s *Size) Fitting(bytes uint64) uint64 {

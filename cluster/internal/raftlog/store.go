@@ -129,6 +129,9 @@ func (s *Store) Gone() error {
 	return loadError(&s.file.gone)
 }
 
+// HasFailed reports whether the file refuses every call. It does not touch the disk.
+func (s *Store) HasFailed() bool { return s.file != nil && loadError(&s.file.failure) != nil }
+
 // RunMetrics emits bbolt's statistics at an interval, until the context ends. For a store in memory it
 // returns at once.
 func (s *Store) RunMetrics(ctx context.Context, interval time.Duration) {

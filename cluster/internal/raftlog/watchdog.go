@@ -19,6 +19,8 @@ type Watchdog struct {
 	Limit  time.Duration
 	Fail   func(error)
 	Logger hclog.Logger
+	// CanDoWithout reports whether the replica goes on although an entry cannot be read. It must not block.
+	CanDoWithout func(index uint64, cause error) bool
 }
 
 // runWatched times and bounds a write. Its time is forgotten if it is less than atLeast.
@@ -81,16 +83,20 @@ func (s *watchedLogs) StoreLogs(logs []*raft.Log) error {
 }
 
 // GetLog fails the replica when an entry cannot be read, and ends the calling Raft goroutine, since the
-// library would panic on the error. Nothing is deleted.
+// library would panic on the error. An entry that the replica can do without counts as deleted instead,
+// so a leader sends its snapshot.
 func (s *watchedLogs) GetLog(index uint64, log *raft.Log) error {
 	err := s.LogStore.GetLog(index, log)
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
 	if !errors.Is(err, ErrFailed) {
-		err = fmt.Errorf("%w: log entry %d cannot be read: %w", ErrFailed, index, err)
+		err = Damaged(fmt.Errorf("%w: log entry %d cannot be read: %w", ErrFailed, index, err))
 	}
-	s.watchdog.Fail(Damaged(err))
+	if s.watchdog.CanDoWithout(index, err) {
+		return raft.ErrLogNotFound
+	}
+	s.watchdog.Fail(err)
 	runtime.Goexit()
 	return err
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/callers"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // lostEntriesNoticeInterval is the minimum interval between two notices to a replica that it has lost entries.
@@ -140,15 +141,15 @@ func (g *Gate) checkFollowerLog(id raft.ServerID, request *raft.AppendEntriesReq
 // also notifies that replica, which then fences itself. But it does so only if this replica has applied
 // a new entry since its own start, since all disks may have been restored from images.
 func (g *Gate) ReportLostEntries(id string, required, last uint64) error {
-	reason := fmt.Sprintf("%s has confirmed entries up to index %d, and its log ends at index %d: it has lost entries and votes, "+
-		"as after its disk was put back to an older image; set its data directory aside and let it join again", id, required, last)
+	reason := fmt.Sprintf("%s has confirmed entries up to index %d, and its log ends at index %d: %s, "+
+		"as after its disk was put back to an older image", id, required, last, datadir.FenceLostEntries)
 	current := g.appliedEntrySinceStart()
 	if !current {
 		g.outdatedReplicas.add(id)
 	}
 	if g.confirmed.lossNoticeDue(id) {
-		if fresh, _ := g.setAlarm(reason); fresh {
-			g.Logger.Error("a replica has lost entries that it confirmed: remove it, set its data directory aside and let it join again", "replica", id, "confirmed", required, "last", last)
+		if fresh, _ := g.setAlarm(id, reason); fresh {
+			g.Logger.Warn("a replica has lost entries that it confirmed, and has to repair itself", "replica", id, "confirmed", required, "last", last)
 		}
 		if current {
 			g.NotifyLostEntries(id, reason, required)

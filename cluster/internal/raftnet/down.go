@@ -50,6 +50,13 @@ func (d *downFollowers) recordHeartbeat(id raft.ServerID, answered bool) {
 	}
 }
 
+func (d *downFollowers) isDown(id raft.ServerID) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	follower := d.byID[id]
+	return follower != nil && follower.missedCount >= downAfter
+}
+
 // awaitReturn waits while a follower is down. isNeeded reports whether this replica still replicates to
 // it; forgetAll must be called whenever that may have changed.
 func (d *downFollowers) awaitReturn(id raft.ServerID, isNeeded func() bool) {

@@ -1,9 +1,10 @@
 package raftnet
 
 import (
+	"sync"
 	"time"
 
-	"github.com/hashicorp/go-metrics/compat"
+	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/hashicorp/raft"
 )
 
@@ -12,11 +13,15 @@ import (
 type Followers struct {
 	idle *idleFollowers
 	down *downFollowers
+
+	mu sync.Mutex
+	// failedInstalls counts the snapshots that each follower has not taken since the last one that it did.
+	failedInstalls map[raft.ServerID]int
 }
 
 // NewFollowers returns the Followers of a replica with the given timeouts of the library.
 func NewFollowers(lease, heartbeatTimeout time.Duration) *Followers {
-	return &Followers{idle: newIdleFollowers(lease, heartbeatTimeout), down: newDownFollowers()}
+	return &Followers{idle: newIdleFollowers(lease, heartbeatTimeout), down: newDownFollowers(), failedInstalls: map[raft.ServerID]int{}}
 }
 
 // Logs wraps the log, so that waiting requests return when there are entries to send.
@@ -72,7 +77,20 @@ func (f *Followers) appendEntries(
 func (f *Followers) installSnapshot(id raft.ServerID, isNeeded func() bool, send func() error) error {
 	f.down.awaitReturn(id, isNeeded)
 	defer f.idle.recordSnapshot(id)
-	return timeSend(id, send, "installSnapshot")
+	err := timeSend(id, send, "installSnapshot")
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.failedInstalls[id]++; err == nil {
+		delete(f.failedInstalls, id)
+	}
+	return err
+}
+
+// FailedInstalls returns how many snapshots a follower has failed to take in a row.
+func (f *Followers) FailedInstalls(id string) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.failedInstalls[raft.ServerID(id)]
 }
 
 // timeSend calls send, and reports its time if it succeeds. Package metrics exports that time in place of

@@ -56,7 +56,7 @@ const (
 	Reason_REASON_REPLICA_UNREACHABLE     Reason = 26 // a replica does not answer
 	Reason_REASON_REPLICA_CORRUPT         Reason = 27 // the state of a replica must not be used
 	Reason_REASON_REPLICA_STOPPING        Reason = 28 // a replica is shutting down
-	Reason_REASON_REPLICA_DISK_FAILED     Reason = 29 // a replica cannot write its log
+	Reason_REASON_REPLICA_DISK_FAILED     Reason = 29 // a replica cannot write its log, or has found damage in it
 	Reason_REASON_REPLICA_UNHEALTHY       Reason = 30 // a replica has another problem, such as lag or no leader
 	Reason_REASON_LINK_END_GONE           Reason = 31 // the node at an end of a link has lost its stream
 	Reason_REASON_PATH_TOO_LONG           Reason = 32 // messages would have to pass too many nodes

@@ -636,8 +636,10 @@ type DescribeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The voters that the caller cannot dial. The called replica then dials them too, at most every 5 s.
 	MissedReplicaIds []string `protobuf:"bytes,1,rep,name=missed_replica_ids,json=missedReplicaIds,proto3" json:"missed_replica_ids,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Asks for free_bytes, for which the replica has to wait for its disk.
+	WithRoom      bool `protobuf:"varint,2,opt,name=with_room,json=withRoom,proto3" json:"with_room,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeRequest) Reset() {
@@ -675,6 +677,13 @@ func (x *DescribeRequest) GetMissedReplicaIds() []string {
 		return x.MissedReplicaIds
 	}
 	return nil
+}
+
+func (x *DescribeRequest) GetWithRoom() bool {
+	if x != nil {
+		return x.WithRoom
+	}
+	return false
 }
 
 type ReplicaDescription struct {
@@ -729,7 +738,11 @@ type ReplicaDescription struct {
 	// How long its latest write to the log took, or has taken so far. Absent for an older version.
 	WriteMicros *int64 `protobuf:"varint,43,opt,name=write_micros,json=writeMicros,proto3,oneof" json:"write_micros,omitempty"`
 	// How long ago it opened a new connection to each voter, by id, unless a later dial has failed.
-	DialledMsAgo  map[string]int64 `protobuf:"bytes,44,rep,name=dialled_ms_ago,json=dialledMsAgo,proto3" json:"dialled_ms_ago,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	DialledMsAgo map[string]int64 `protobuf:"bytes,44,rep,name=dialled_ms_ago,json=dialledMsAgo,proto3" json:"dialled_ms_ago,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The damage that it has found by reading its log again; empty if there is none. It still votes.
+	LogDamage string `protobuf:"bytes,45,opt,name=log_damage,json=logDamage,proto3" json:"log_damage,omitempty"`
+	// The room on the disk of its data directory. Absent unless it was asked for, and is known.
+	FreeBytes     *uint64 `protobuf:"varint,46,opt,name=free_bytes,json=freeBytes,proto3,oneof" json:"free_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -995,6 +1008,20 @@ func (x *ReplicaDescription) GetDialledMsAgo() map[string]int64 {
 	return nil
 }
 
+func (x *ReplicaDescription) GetLogDamage() string {
+	if x != nil {
+		return x.LogDamage
+	}
+	return ""
+}
+
+func (x *ReplicaDescription) GetFreeBytes() uint64 {
+	if x != nil && x.FreeBytes != nil {
+		return *x.FreeBytes
+	}
+	return 0
+}
+
 type DialFailure struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
@@ -1244,6 +1271,203 @@ func (x *JoinResponse) GetLeaderId() string {
 	return ""
 }
 
+type ConfirmRepairRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The caller: a member that still runs, or a throw-away id with the name of one that has stopped.
+	Caller *JoinRequest `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
+	// The cluster that the caller's files name; empty if they cannot be read.
+	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// What is wrong with the files.
+	Cause         string   `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
+	Witness       *Witness `protobuf:"bytes,4,opt,name=witness,proto3" json:"witness,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmRepairRequest) Reset() {
+	*x = ConfirmRepairRequest{}
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmRepairRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmRepairRequest) ProtoMessage() {}
+
+func (x *ConfirmRepairRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmRepairRequest.ProtoReflect.Descriptor instead.
+func (*ConfirmRepairRequest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ConfirmRepairRequest) GetCaller() *JoinRequest {
+	if x != nil {
+		return x.Caller
+	}
+	return nil
+}
+
+func (x *ConfirmRepairRequest) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *ConfirmRepairRequest) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *ConfirmRepairRequest) GetWitness() *Witness {
+	if x != nil {
+		return x.Witness
+	}
+	return nil
+}
+
+// Witness is what a replica knows to be committed. A leader that lacks it has another history.
+type Witness struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The last committed entry; 0 if none is known.
+	CommittedIndex uint64 `protobuf:"varint,1,opt,name=committed_index,json=committedIndex,proto3" json:"committed_index,omitempty"`
+	// The last committed command that can be read, and the hash of its data; 0 if there is none.
+	CommandIndex uint64 `protobuf:"varint,2,opt,name=command_index,json=commandIndex,proto3" json:"command_index,omitempty"`
+	CommandHash  uint64 `protobuf:"varint,3,opt,name=command_hash,json=commandHash,proto3" json:"command_hash,omitempty"`
+	// Set in place of all that if the replica has a restore that the cluster has dropped: the
+	// generation of that restore, or 0 if it is not known.
+	DroppedGeneration *uint64 `protobuf:"varint,4,opt,name=dropped_generation,json=droppedGeneration,proto3,oneof" json:"dropped_generation,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *Witness) Reset() {
+	*x = Witness{}
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Witness) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Witness) ProtoMessage() {}
+
+func (x *Witness) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Witness.ProtoReflect.Descriptor instead.
+func (*Witness) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Witness) GetCommittedIndex() uint64 {
+	if x != nil {
+		return x.CommittedIndex
+	}
+	return 0
+}
+
+func (x *Witness) GetCommandIndex() uint64 {
+	if x != nil {
+		return x.CommandIndex
+	}
+	return 0
+}
+
+func (x *Witness) GetCommandHash() uint64 {
+	if x != nil {
+		return x.CommandHash
+	}
+	return 0
+}
+
+func (x *Witness) GetDroppedGeneration() uint64 {
+	if x != nil && x.DroppedGeneration != nil {
+		return *x.DroppedGeneration
+	}
+	return 0
+}
+
+type ConfirmRepairResponse struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// Why the leader lacks the witness, so that the files must stay. Empty if it confirms the repair.
+	Lacks         string `protobuf:"bytes,2,opt,name=lacks,proto3" json:"lacks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmRepairResponse) Reset() {
+	*x = ConfirmRepairResponse{}
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmRepairResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmRepairResponse) ProtoMessage() {}
+
+func (x *ConfirmRepairResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmRepairResponse.ProtoReflect.Descriptor instead.
+func (*ConfirmRepairResponse) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ConfirmRepairResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *ConfirmRepairResponse) GetLacks() string {
+	if x != nil {
+		return x.Lacks
+	}
+	return ""
+}
+
 type BootstrapPromiseRequest struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId       string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
@@ -1254,7 +1478,7 @@ type BootstrapPromiseRequest struct {
 
 func (x *BootstrapPromiseRequest) Reset() {
 	*x = BootstrapPromiseRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1490,7 @@ func (x *BootstrapPromiseRequest) String() string {
 func (*BootstrapPromiseRequest) ProtoMessage() {}
 
 func (x *BootstrapPromiseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +1503,7 @@ func (x *BootstrapPromiseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapPromiseRequest.ProtoReflect.Descriptor instead.
 func (*BootstrapPromiseRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BootstrapPromiseRequest) GetReplicaId() string {
@@ -1306,7 +1530,7 @@ type BootstrapPromiseResponse struct {
 
 func (x *BootstrapPromiseResponse) Reset() {
 	*x = BootstrapPromiseResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1542,7 @@ func (x *BootstrapPromiseResponse) String() string {
 func (*BootstrapPromiseResponse) ProtoMessage() {}
 
 func (x *BootstrapPromiseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1555,7 @@ func (x *BootstrapPromiseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapPromiseResponse.ProtoReflect.Descriptor instead.
 func (*BootstrapPromiseResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *BootstrapPromiseResponse) GetGranted() bool {
@@ -1358,7 +1582,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1594,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1383,7 +1607,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ProposeRequest) GetCommands() [][]byte {
@@ -1403,7 +1627,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1415,7 +1639,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1428,7 +1652,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ProposeResponse) GetOutcomes() []*Outcome {
@@ -1458,7 +1682,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1694,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1707,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Outcome) GetError() ProposalError {
@@ -1550,7 +1774,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1562,7 +1786,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1575,7 +1799,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{19}
 }
 
 type ReadIndexResponse struct {
@@ -1588,7 +1812,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1600,7 +1824,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1613,7 +1837,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -1638,7 +1862,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1650,7 +1874,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1663,7 +1887,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{21}
 }
 
 type ConfirmResponse struct {
@@ -1676,7 +1900,7 @@ type ConfirmResponse struct {
 
 func (x *ConfirmResponse) Reset() {
 	*x = ConfirmResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1688,7 +1912,7 @@ func (x *ConfirmResponse) String() string {
 func (*ConfirmResponse) ProtoMessage() {}
 
 func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1701,7 +1925,7 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ConfirmResponse) GetReplicaId() string {
@@ -1727,7 +1951,7 @@ type RemovalNoticeRequest struct {
 
 func (x *RemovalNoticeRequest) Reset() {
 	*x = RemovalNoticeRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1963,7 @@ func (x *RemovalNoticeRequest) String() string {
 func (*RemovalNoticeRequest) ProtoMessage() {}
 
 func (x *RemovalNoticeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1976,7 @@ func (x *RemovalNoticeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovalNoticeRequest.ProtoReflect.Descriptor instead.
 func (*RemovalNoticeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemovalNoticeRequest) GetReplicaId() string {
@@ -1770,7 +1994,7 @@ type RemovalNoticeResponse struct {
 
 func (x *RemovalNoticeResponse) Reset() {
 	*x = RemovalNoticeResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +2006,7 @@ func (x *RemovalNoticeResponse) String() string {
 func (*RemovalNoticeResponse) ProtoMessage() {}
 
 func (x *RemovalNoticeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +2019,7 @@ func (x *RemovalNoticeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovalNoticeResponse.ProtoReflect.Descriptor instead.
 func (*RemovalNoticeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{24}
 }
 
 type ReleaseRequest struct {
@@ -1807,7 +2031,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +2043,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +2056,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReleaseRequest) GetReplicaId() string {
@@ -1850,7 +2074,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1862,7 +2086,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1875,7 +2099,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{26}
 }
 
 type CorruptionNoticeRequest struct {
@@ -1890,7 +2114,7 @@ type CorruptionNoticeRequest struct {
 
 func (x *CorruptionNoticeRequest) Reset() {
 	*x = CorruptionNoticeRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1902,7 +2126,7 @@ func (x *CorruptionNoticeRequest) String() string {
 func (*CorruptionNoticeRequest) ProtoMessage() {}
 
 func (x *CorruptionNoticeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1915,7 +2139,7 @@ func (x *CorruptionNoticeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CorruptionNoticeRequest.ProtoReflect.Descriptor instead.
 func (*CorruptionNoticeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CorruptionNoticeRequest) GetReason() string {
@@ -1940,7 +2164,7 @@ type CorruptionNoticeResponse struct {
 
 func (x *CorruptionNoticeResponse) Reset() {
 	*x = CorruptionNoticeResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2176,7 @@ func (x *CorruptionNoticeResponse) String() string {
 func (*CorruptionNoticeResponse) ProtoMessage() {}
 
 func (x *CorruptionNoticeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2189,7 @@ func (x *CorruptionNoticeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CorruptionNoticeResponse.ProtoReflect.Descriptor instead.
 func (*CorruptionNoticeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{28}
 }
 
 type MayStandRequest struct {
@@ -1983,7 +2207,7 @@ type MayStandRequest struct {
 
 func (x *MayStandRequest) Reset() {
 	*x = MayStandRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1995,7 +2219,7 @@ func (x *MayStandRequest) String() string {
 func (*MayStandRequest) ProtoMessage() {}
 
 func (x *MayStandRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2008,7 +2232,7 @@ func (x *MayStandRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MayStandRequest.ProtoReflect.Descriptor instead.
 func (*MayStandRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MayStandRequest) GetLeaderId() string {
@@ -2059,7 +2283,7 @@ type MayStandResponse struct {
 
 func (x *MayStandResponse) Reset() {
 	*x = MayStandResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2071,7 +2295,7 @@ func (x *MayStandResponse) String() string {
 func (*MayStandResponse) ProtoMessage() {}
 
 func (x *MayStandResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2084,7 +2308,7 @@ func (x *MayStandResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MayStandResponse.ProtoReflect.Descriptor instead.
 func (*MayStandResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MayStandResponse) GetAgreed() bool {
@@ -2146,10 +2370,10 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\v_last_index\"B\n" +
 	"\x0fNodeListRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
-	"\x06routes\x18\x02 \x01(\bR\x06routes\"?\n" +
+	"\x06routes\x18\x02 \x01(\bR\x06routes\"\\\n" +
 	"\x0fDescribeRequest\x12,\n" +
-	"\x12missed_replica_ids\x18\x01 \x03(\tR\x10missedReplicaIds\"\xe6\n" +
-	"\n" +
+	"\x12missed_replica_ids\x18\x01 \x03(\tR\x10missedReplicaIds\x12\x1b\n" +
+	"\twith_room\x18\x02 \x01(\bR\bwithRoom\"\xb8\v\n" +
 	"\x12ReplicaDescription\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x17\n" +
@@ -2191,14 +2415,19 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\tsnapshots\x18) \x01(\v2\x1b.slimcp.v1.SnapshotScheduleR\tsnapshots\x12I\n" +
 	"\x11first_certificate\x18* \x01(\v2\x1c.slimcp.v1.CertificateExpiryR\x10firstCertificate\x12&\n" +
 	"\fwrite_micros\x18+ \x01(\x03H\x03R\vwriteMicros\x88\x01\x01\x12U\n" +
-	"\x0edialled_ms_ago\x18, \x03(\v2/.slimcp.v1.ReplicaDescription.DialledMsAgoEntryR\fdialledMsAgo\x1a?\n" +
+	"\x0edialled_ms_ago\x18, \x03(\v2/.slimcp.v1.ReplicaDescription.DialledMsAgoEntryR\fdialledMsAgo\x12\x1d\n" +
+	"\n" +
+	"log_damage\x18- \x01(\tR\tlogDamage\x12\"\n" +
+	"\n" +
+	"free_bytes\x18. \x01(\x04H\x04R\tfreeBytes\x88\x01\x01\x1a?\n" +
 	"\x11DialledMsAgoEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\x12\n" +
 	"\x10_last_contact_msB\x10\n" +
 	"\x0e_last_write_msB\b\n" +
 	"\x06_readyB\x0f\n" +
-	"\r_write_micros\"D\n" +
+	"\r_write_microsB\r\n" +
+	"\v_free_bytes\"D\n" +
 	"\vDialFailure\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x16\n" +
@@ -2220,7 +2449,23 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
-	"\tleader_id\x18\x02 \x01(\tR\bleaderId\"c\n" +
+	"\tleader_id\x18\x02 \x01(\tR\bleaderId\"\xa9\x01\n" +
+	"\x14ConfirmRepairRequest\x12.\n" +
+	"\x06caller\x18\x01 \x01(\v2\x16.slimcp.v1.JoinRequestR\x06caller\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x14\n" +
+	"\x05cause\x18\x03 \x01(\tR\x05cause\x12,\n" +
+	"\awitness\x18\x04 \x01(\v2\x12.slimcp.v1.WitnessR\awitness\"\xc5\x01\n" +
+	"\aWitness\x12'\n" +
+	"\x0fcommitted_index\x18\x01 \x01(\x04R\x0ecommittedIndex\x12#\n" +
+	"\rcommand_index\x18\x02 \x01(\x04R\fcommandIndex\x12!\n" +
+	"\fcommand_hash\x18\x03 \x01(\x04R\vcommandHash\x122\n" +
+	"\x12dropped_generation\x18\x04 \x01(\x04H\x00R\x11droppedGeneration\x88\x01\x01B\x15\n" +
+	"\x13_dropped_generation\"L\n" +
+	"\x15ConfirmRepairResponse\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
+	"\x05lacks\x18\x02 \x01(\tR\x05lacks\"c\n" +
 	"\x17BootstrapPromiseRequest\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12)\n" +
@@ -2294,7 +2539,7 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x18PROPOSAL_ERROR_TOO_LARGE\x10\x04\x12\x1a\n" +
 	"\x16PROPOSAL_ERROR_INVALID\x10\x05\x12\x1b\n" +
 	"\x17PROPOSAL_ERROR_SHUTDOWN\x10\x06\x12\x1a\n" +
-	"\x16PROPOSAL_ERROR_UNKNOWN\x10\a2\x95\x05\n" +
+	"\x16PROPOSAL_ERROR_UNKNOWN\x10\a2\xe9\x05\n" +
 	"\x0eReplicaService\x12E\n" +
 	"\bDescribe\x12\x1a.slimcp.v1.DescribeRequest\x1a\x1d.slimcp.v1.ReplicaDescription\x127\n" +
 	"\x04Join\x12\x16.slimcp.v1.JoinRequest\x1a\x17.slimcp.v1.JoinResponse\x12Q\n" +
@@ -2304,7 +2549,8 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\aConfirm\x12\x19.slimcp.v1.ConfirmRequest\x1a\x1a.slimcp.v1.ConfirmResponse\x12M\n" +
 	"\bFarewell\x12\x1f.slimcp.v1.RemovalNoticeRequest\x1a .slimcp.v1.RemovalNoticeResponse\x12@\n" +
 	"\aRelease\x12\x19.slimcp.v1.ReleaseRequest\x1a\x1a.slimcp.v1.ReleaseResponse\x12S\n" +
-	"\bDistrust\x12\".slimcp.v1.CorruptionNoticeRequest\x1a#.slimcp.v1.CorruptionNoticeResponse2L\n" +
+	"\bDistrust\x12\".slimcp.v1.CorruptionNoticeRequest\x1a#.slimcp.v1.CorruptionNoticeResponse\x12R\n" +
+	"\rConfirmRepair\x12\x1f.slimcp.v1.ConfirmRepairRequest\x1a .slimcp.v1.ConfirmRepairResponse2L\n" +
 	"\x0fNodeListService\x129\n" +
 	"\bNodeList\x12\x1a.slimcp.v1.NodeListRequest\x1a\x0f.slimcp.v1.Part0\x012V\n" +
 	"\x0fElectionService\x12C\n" +
@@ -2323,7 +2569,7 @@ func file_proto_slimcp_v1_replica_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_replica_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_proto_slimcp_v1_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_proto_slimcp_v1_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(ConnectionKind)(0),              // 0: slimcp.v1.ConnectionKind
 	(Refusal)(0),                     // 1: slimcp.v1.Refusal
@@ -2339,28 +2585,31 @@ var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(*StateHash)(nil),                // 11: slimcp.v1.StateHash
 	(*JoinRequest)(nil),              // 12: slimcp.v1.JoinRequest
 	(*JoinResponse)(nil),             // 13: slimcp.v1.JoinResponse
-	(*BootstrapPromiseRequest)(nil),  // 14: slimcp.v1.BootstrapPromiseRequest
-	(*BootstrapPromiseResponse)(nil), // 15: slimcp.v1.BootstrapPromiseResponse
-	(*ProposeRequest)(nil),           // 16: slimcp.v1.ProposeRequest
-	(*ProposeResponse)(nil),          // 17: slimcp.v1.ProposeResponse
-	(*Outcome)(nil),                  // 18: slimcp.v1.Outcome
-	(*ReadIndexRequest)(nil),         // 19: slimcp.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),        // 20: slimcp.v1.ReadIndexResponse
-	(*ConfirmRequest)(nil),           // 21: slimcp.v1.ConfirmRequest
-	(*ConfirmResponse)(nil),          // 22: slimcp.v1.ConfirmResponse
-	(*RemovalNoticeRequest)(nil),     // 23: slimcp.v1.RemovalNoticeRequest
-	(*RemovalNoticeResponse)(nil),    // 24: slimcp.v1.RemovalNoticeResponse
-	(*ReleaseRequest)(nil),           // 25: slimcp.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),          // 26: slimcp.v1.ReleaseResponse
-	(*CorruptionNoticeRequest)(nil),  // 27: slimcp.v1.CorruptionNoticeRequest
-	(*CorruptionNoticeResponse)(nil), // 28: slimcp.v1.CorruptionNoticeResponse
-	(*MayStandRequest)(nil),          // 29: slimcp.v1.MayStandRequest
-	(*MayStandResponse)(nil),         // 30: slimcp.v1.MayStandResponse
-	nil,                              // 31: slimcp.v1.ReplicaDescription.DialledMsAgoEntry
-	(*PortCounters)(nil),             // 32: slimcp.v1.PortCounters
-	(*SnapshotSchedule)(nil),         // 33: slimcp.v1.SnapshotSchedule
-	(*CertificateExpiry)(nil),        // 34: slimcp.v1.CertificateExpiry
-	(*Part)(nil),                     // 35: slimcp.v1.Part
+	(*ConfirmRepairRequest)(nil),     // 14: slimcp.v1.ConfirmRepairRequest
+	(*Witness)(nil),                  // 15: slimcp.v1.Witness
+	(*ConfirmRepairResponse)(nil),    // 16: slimcp.v1.ConfirmRepairResponse
+	(*BootstrapPromiseRequest)(nil),  // 17: slimcp.v1.BootstrapPromiseRequest
+	(*BootstrapPromiseResponse)(nil), // 18: slimcp.v1.BootstrapPromiseResponse
+	(*ProposeRequest)(nil),           // 19: slimcp.v1.ProposeRequest
+	(*ProposeResponse)(nil),          // 20: slimcp.v1.ProposeResponse
+	(*Outcome)(nil),                  // 21: slimcp.v1.Outcome
+	(*ReadIndexRequest)(nil),         // 22: slimcp.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),        // 23: slimcp.v1.ReadIndexResponse
+	(*ConfirmRequest)(nil),           // 24: slimcp.v1.ConfirmRequest
+	(*ConfirmResponse)(nil),          // 25: slimcp.v1.ConfirmResponse
+	(*RemovalNoticeRequest)(nil),     // 26: slimcp.v1.RemovalNoticeRequest
+	(*RemovalNoticeResponse)(nil),    // 27: slimcp.v1.RemovalNoticeResponse
+	(*ReleaseRequest)(nil),           // 28: slimcp.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),          // 29: slimcp.v1.ReleaseResponse
+	(*CorruptionNoticeRequest)(nil),  // 30: slimcp.v1.CorruptionNoticeRequest
+	(*CorruptionNoticeResponse)(nil), // 31: slimcp.v1.CorruptionNoticeResponse
+	(*MayStandRequest)(nil),          // 32: slimcp.v1.MayStandRequest
+	(*MayStandResponse)(nil),         // 33: slimcp.v1.MayStandResponse
+	nil,                              // 34: slimcp.v1.ReplicaDescription.DialledMsAgoEntry
+	(*PortCounters)(nil),             // 35: slimcp.v1.PortCounters
+	(*SnapshotSchedule)(nil),         // 36: slimcp.v1.SnapshotSchedule
+	(*CertificateExpiry)(nil),        // 37: slimcp.v1.CertificateExpiry
+	(*Part)(nil),                     // 38: slimcp.v1.Part
 }
 var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Hello.kind:type_name -> slimcp.v1.ConnectionKind
@@ -2368,40 +2617,44 @@ var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	1,  // 2: slimcp.v1.HelloAnswer.refusal:type_name -> slimcp.v1.Refusal
 	4,  // 3: slimcp.v1.HelloAnswer.challenge:type_name -> slimcp.v1.Challenge
 	11, // 4: slimcp.v1.ReplicaDescription.hashes:type_name -> slimcp.v1.StateHash
-	32, // 5: slimcp.v1.ReplicaDescription.ports:type_name -> slimcp.v1.PortCounters
+	35, // 5: slimcp.v1.ReplicaDescription.ports:type_name -> slimcp.v1.PortCounters
 	10, // 6: slimcp.v1.ReplicaDescription.dial_failures:type_name -> slimcp.v1.DialFailure
-	33, // 7: slimcp.v1.ReplicaDescription.snapshots:type_name -> slimcp.v1.SnapshotSchedule
-	34, // 8: slimcp.v1.ReplicaDescription.first_certificate:type_name -> slimcp.v1.CertificateExpiry
-	31, // 9: slimcp.v1.ReplicaDescription.dialled_ms_ago:type_name -> slimcp.v1.ReplicaDescription.DialledMsAgoEntry
-	18, // 10: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
-	2,  // 11: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
-	8,  // 12: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
-	12, // 13: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
-	14, // 14: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
-	16, // 15: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
-	19, // 16: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
-	21, // 17: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
-	23, // 18: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
-	25, // 19: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
-	27, // 20: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
-	7,  // 21: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
-	29, // 22: slimcp.v1.ElectionService.MayStand:input_type -> slimcp.v1.MayStandRequest
-	9,  // 23: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
-	13, // 24: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
-	15, // 25: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
-	17, // 26: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
-	20, // 27: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
-	22, // 28: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
-	24, // 29: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
-	26, // 30: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
-	28, // 31: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
-	35, // 32: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
-	30, // 33: slimcp.v1.ElectionService.MayStand:output_type -> slimcp.v1.MayStandResponse
-	23, // [23:34] is the sub-list for method output_type
-	12, // [12:23] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	36, // 7: slimcp.v1.ReplicaDescription.snapshots:type_name -> slimcp.v1.SnapshotSchedule
+	37, // 8: slimcp.v1.ReplicaDescription.first_certificate:type_name -> slimcp.v1.CertificateExpiry
+	34, // 9: slimcp.v1.ReplicaDescription.dialled_ms_ago:type_name -> slimcp.v1.ReplicaDescription.DialledMsAgoEntry
+	12, // 10: slimcp.v1.ConfirmRepairRequest.caller:type_name -> slimcp.v1.JoinRequest
+	15, // 11: slimcp.v1.ConfirmRepairRequest.witness:type_name -> slimcp.v1.Witness
+	21, // 12: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
+	2,  // 13: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
+	8,  // 14: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
+	12, // 15: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
+	17, // 16: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
+	19, // 17: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
+	22, // 18: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
+	24, // 19: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
+	26, // 20: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
+	28, // 21: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
+	30, // 22: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
+	14, // 23: slimcp.v1.ReplicaService.ConfirmRepair:input_type -> slimcp.v1.ConfirmRepairRequest
+	7,  // 24: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
+	32, // 25: slimcp.v1.ElectionService.MayStand:input_type -> slimcp.v1.MayStandRequest
+	9,  // 26: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
+	13, // 27: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
+	18, // 28: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
+	20, // 29: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
+	23, // 30: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
+	25, // 31: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
+	27, // 32: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
+	29, // 33: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
+	31, // 34: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
+	16, // 35: slimcp.v1.ReplicaService.ConfirmRepair:output_type -> slimcp.v1.ConfirmRepairResponse
+	38, // 36: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
+	33, // 37: slimcp.v1.ElectionService.MayStand:output_type -> slimcp.v1.MayStandResponse
+	26, // [26:38] is the sub-list for method output_type
+	14, // [14:26] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_replica_proto_init() }
@@ -2412,13 +2665,14 @@ func file_proto_slimcp_v1_replica_proto_init() {
 	file_proto_slimcp_v1_types_proto_init()
 	file_proto_slimcp_v1_replica_proto_msgTypes[3].OneofWrappers = []any{}
 	file_proto_slimcp_v1_replica_proto_msgTypes[6].OneofWrappers = []any{}
+	file_proto_slimcp_v1_replica_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_replica_proto_rawDesc), len(file_proto_slimcp_v1_replica_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   29,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -21,15 +21,16 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ReplicaService_Describe_FullMethodName  = "/slimcp.v1.ReplicaService/Describe"
-	ReplicaService_Join_FullMethodName      = "/slimcp.v1.ReplicaService/Join"
-	ReplicaService_Pledge_FullMethodName    = "/slimcp.v1.ReplicaService/Pledge"
-	ReplicaService_Propose_FullMethodName   = "/slimcp.v1.ReplicaService/Propose"
-	ReplicaService_ReadIndex_FullMethodName = "/slimcp.v1.ReplicaService/ReadIndex"
-	ReplicaService_Confirm_FullMethodName   = "/slimcp.v1.ReplicaService/Confirm"
-	ReplicaService_Farewell_FullMethodName  = "/slimcp.v1.ReplicaService/Farewell"
-	ReplicaService_Release_FullMethodName   = "/slimcp.v1.ReplicaService/Release"
-	ReplicaService_Distrust_FullMethodName  = "/slimcp.v1.ReplicaService/Distrust"
+	ReplicaService_Describe_FullMethodName      = "/slimcp.v1.ReplicaService/Describe"
+	ReplicaService_Join_FullMethodName          = "/slimcp.v1.ReplicaService/Join"
+	ReplicaService_Pledge_FullMethodName        = "/slimcp.v1.ReplicaService/Pledge"
+	ReplicaService_Propose_FullMethodName       = "/slimcp.v1.ReplicaService/Propose"
+	ReplicaService_ReadIndex_FullMethodName     = "/slimcp.v1.ReplicaService/ReadIndex"
+	ReplicaService_Confirm_FullMethodName       = "/slimcp.v1.ReplicaService/Confirm"
+	ReplicaService_Farewell_FullMethodName      = "/slimcp.v1.ReplicaService/Farewell"
+	ReplicaService_Release_FullMethodName       = "/slimcp.v1.ReplicaService/Release"
+	ReplicaService_Distrust_FullMethodName      = "/slimcp.v1.ReplicaService/Distrust"
+	ReplicaService_ConfirmRepair_FullMethodName = "/slimcp.v1.ReplicaService/ConfirmRepair"
 )
 
 // ReplicaServiceClient is the client API for ReplicaService service.
@@ -57,6 +58,9 @@ type ReplicaServiceClient interface {
 	Release(ctx context.Context, in *ReleaseRequest, opts ...grpc.CallOption) (*ReleaseResponse, error)
 	// Distrust notifies a replica that its state differs from that of a majority (protocol X4).
 	Distrust(ctx context.Context, in *CorruptionNoticeRequest, opts ...grpc.CallOption) (*CorruptionNoticeResponse, error)
+	// ConfirmRepair asks the leader whether the cluster can do without the caller's files. A
+	// non-member may call it.
+	ConfirmRepair(ctx context.Context, in *ConfirmRepairRequest, opts ...grpc.CallOption) (*ConfirmRepairResponse, error)
 }
 
 type replicaServiceClient struct {
@@ -157,6 +161,16 @@ func (c *replicaServiceClient) Distrust(ctx context.Context, in *CorruptionNotic
 	return out, nil
 }
 
+func (c *replicaServiceClient) ConfirmRepair(ctx context.Context, in *ConfirmRepairRequest, opts ...grpc.CallOption) (*ConfirmRepairResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConfirmRepairResponse)
+	err := c.cc.Invoke(ctx, ReplicaService_ConfirmRepair_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ReplicaServiceServer is the server API for ReplicaService service.
 // All implementations must embed UnimplementedReplicaServiceServer
 // for forward compatibility.
@@ -182,6 +196,9 @@ type ReplicaServiceServer interface {
 	Release(context.Context, *ReleaseRequest) (*ReleaseResponse, error)
 	// Distrust notifies a replica that its state differs from that of a majority (protocol X4).
 	Distrust(context.Context, *CorruptionNoticeRequest) (*CorruptionNoticeResponse, error)
+	// ConfirmRepair asks the leader whether the cluster can do without the caller's files. A
+	// non-member may call it.
+	ConfirmRepair(context.Context, *ConfirmRepairRequest) (*ConfirmRepairResponse, error)
 	mustEmbedUnimplementedReplicaServiceServer()
 }
 
@@ -218,6 +235,9 @@ func (UnimplementedReplicaServiceServer) Release(context.Context, *ReleaseReques
 }
 func (UnimplementedReplicaServiceServer) Distrust(context.Context, *CorruptionNoticeRequest) (*CorruptionNoticeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Distrust not implemented")
+}
+func (UnimplementedReplicaServiceServer) ConfirmRepair(context.Context, *ConfirmRepairRequest) (*ConfirmRepairResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ConfirmRepair not implemented")
 }
 func (UnimplementedReplicaServiceServer) mustEmbedUnimplementedReplicaServiceServer() {}
 func (UnimplementedReplicaServiceServer) testEmbeddedByValue()                        {}
@@ -402,6 +422,24 @@ func _ReplicaService_Distrust_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ReplicaService_ConfirmRepair_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConfirmRepairRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ReplicaServiceServer).ConfirmRepair(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ReplicaService_ConfirmRepair_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ReplicaServiceServer).ConfirmRepair(ctx, req.(*ConfirmRepairRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // ReplicaService_ServiceDesc is the grpc.ServiceDesc for ReplicaService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -444,6 +482,10 @@ var ReplicaService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Distrust",
 			Handler:    _ReplicaService_Distrust_Handler,
+		},
+		{
+			MethodName: "ConfirmRepair",
+			Handler:    _ReplicaService_ConfirmRepair_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

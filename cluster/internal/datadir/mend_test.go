@@ -73,7 +73,7 @@ func TestACommittedIndexThatIsOverwrittenIsWrittenAgain(t *testing.T) {
 			if repaired, err := dir.committed.repair(); repaired || err != nil {
 				t.Errorf("a healthy file is repaired: %t, %v", repaired, err)
 			}
-			must.Succeed(t, errors.Join(os.WriteFile(dir.root.path(committedFile), content, 0o600), dir.Repair()))
+			must.Succeed(t, errors.Join(os.WriteFile(dir.root.path(committedFile), content, 0o600), dir.Mend()))
 			if index, err := readCommitted(dir.root.path(committedFile)); index != 2 || err != nil {
 				t.Errorf("the file has index %d: %v", index, err)
 			}
@@ -85,7 +85,7 @@ func TestADeletedChecksumOfASnapshotIsWrittenAgain(t *testing.T) {
 	dir, _ := filled(t, t.TempDir(), 3)
 	must.Succeed(t, writeSnapshot(dir.Snapshots, Position{Index: 3, Term: 1}, "state"))
 	path := dir.snapshots.folders.path(listed(t, dir)[0], metaSumFile)
-	must.Succeed(t, errors.Join(os.Remove(path), dir.Repair()))
+	must.Succeed(t, errors.Join(os.Remove(path), dir.Mend()))
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
 	}
@@ -95,7 +95,7 @@ func TestDeletedVerdictsAreWrittenAgain(t *testing.T) {
 	dir, _ := filled(t, t.TempDir(), 1)
 	dir.MarkCorrupt("1")
 	dir.Fence("2")
-	must.Succeed(t, errors.Join(dir.root.remove(fencedFile), dir.root.remove(distrustedFile), dir.Repair()))
+	must.Succeed(t, errors.Join(dir.root.remove(fencedFile), dir.root.remove(distrustedFile), dir.Mend()))
 	if !dir.root.exists(fencedFile) || !dir.root.exists(distrustedFile) {
 		t.Error("a restart would forget a verdict")
 	}

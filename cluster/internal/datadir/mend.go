@@ -5,15 +5,16 @@ import (
 	"os"
 )
 
-// Repair checks that the files of a running replica are still those that it has written, and writes the
+// Mend checks that the files of a running replica are still those that it has written, and writes the
 // small ones again if somebody has deleted or changed them. For a snapshot it sets SnapshotDamage.
 //
 // Call it only while Log.CheckFile succeeds. Otherwise the directory may be another replica's by now,
 // or on its way to be deleted. It must not run concurrently with itself or with Close.
-func (d *Dir) Repair() error {
+func (d *Dir) Mend() error {
 	if d.root == "" {
 		return nil
 	}
+	d.repairs.Store(new(d.root.listRepairs()))
 	failures := []error{d.snapshots.checkNewest()}
 	for _, file := range []struct {
 		name   string

@@ -1,0 +1,91 @@
+package raftlog
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/hashicorp/go-msgpack/v2/codec"
+	"github.com/hashicorp/raft"
+	"golang.org/x/time/rate"
+)
+
+const (
+	// scrubSliceBytes is how much of the log is read at a time. Writes wait meanwhile.
+	scrubSliceBytes = 64 << 10
+	// scrubBurstBytes is how much is read without a pause.
+	scrubBurstBytes = 1 << 20
+	// minScrubRate is how many bytes are read in a second, unless that would take over maxScrubTime.
+	minScrubRate = 64 << 10
+	maxScrubTime = 45 * time.Minute
+)
+
+// Damage is what a running replica has found wrong with its log, which it can still write.
+type Damage struct {
+	Err error
+	// LastIndex is the last damaged entry. It is 0 if the file's own structure is damaged, so that no
+	// deletion of entries can mend it.
+	LastIndex uint64
+}
+
+// errSliceRead ends the walk of a slice.
+var errSliceRead = errors.New("the slice is read")
+
+// Scrub reads the whole log at a bounded rate, and returns its damage, or nil. The error means that the
+// log could not be read. Scrub does not use bbolt, which panics on a bad page.
+func (s *Store) Scrub(ctx context.Context) (*Damage, error) {
+	if s.file == nil {
+		return nil, nil
+	}
+	dropCachedPages(s.file.file)
+	pace := rate.NewLimiter(rate.Limit(max(minScrubRate, float64(s.Size.Bytes())/maxScrubTime.Seconds())), scrubBurstBytes)
+	end := s.Size.lastIndex() // Later entries wait for the next round, since they may come faster than they are read.
+	scrub := scrubber{path: s.file.path}
+	var err error
+	for err == nil && !scrub.isDone && scrub.next <= end {
+		err = s.file.whileUnchanged(scrub.readSlice)
+		for left := scrub.sliceBytes; err == nil && left > 0; left -= scrubBurstBytes {
+			err = pace.WaitN(ctx, min(left, scrubBurstBytes))
+		}
+	}
+	return scrub.found, err
+}
+
+// scrubber is the progress of one reading of the log.
+type scrubber struct {
+	path       string
+	next       uint64 // the index at which the next slice begins
+	sliceBytes int    // of the last slice
+	isDone     bool
+	found      *Damage
+}
+
+func (s *scrubber) readSlice(file *os.File, fileBytes int64) error {
+	s.sliceBytes = 0
+	check := fileCheck{file: file, fileBytes: uint64(fileBytes), fromKey: binary.BigEndian.AppendUint64(nil, s.next), onEntry: s.readEntry}
+	switch err := check.run(); {
+	case errors.Is(err, errSliceRead):
+		return nil
+	case IsOutOfReach(err):
+		return damagedFileError(s.path, err)
+	case err != nil:
+		s.found = &Damage{Err: damagedFileError(s.path, err)}
+	}
+	s.isDone = true
+	return nil
+}
+
+func (s *scrubber) readEntry(index uint64, encoded []byte) error {
+	if s.sliceBytes >= scrubSliceBytes {
+		return errSliceRead
+	}
+	var entry raft.Log
+	if codec.NewDecoderBytes(encoded, &codec.MsgpackHandle{}).Decode(&entry) != nil || verifyEntry(index, &entry) != nil {
+		s.found = &Damage{Err: damagedFileError(s.path, fmt.Sprintf("log entry %d is not as it was written", index)), LastIndex: index}
+	}
+	s.next, s.sliceBytes = index+1, s.sliceBytes+len(encoded)
+	return nil
+}

@@ -1,0 +1,118 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// errNotYet means that a leader cannot confirm a repair now, but may later.
+var errNotYet = errors.New("not yet")
+
+// ConfirmRepair answers a replica that asks whether it may set its files aside. Only a leader's refusal
+// has the code FailedPrecondition, or Aborted if it may pass.
+func (s replicaService) ConfirmRepair(ctx context.Context, request *slimcppb.ConfirmRepairRequest) (*slimcppb.ConfirmRepairResponse, error) {
+	lacks, err := s.membership.confirmRepair(ctx, request)
+	text := strings.TrimPrefix(fmt.Sprint(err), ErrMembership.Error()+": ")
+	switch {
+	case err == nil:
+		return &slimcppb.ConfirmRepairResponse{ClusterId: s.dir.ClusterID(), Lacks: lacks}, nil
+	case errors.Is(err, errNotYet):
+		return nil, status.Error(codes.Aborted, text)
+	case errors.Is(err, ErrMembership):
+		return nil, status.Error(codes.FailedPrecondition, text)
+	}
+	return nil, status.Error(codes.Unavailable, text)
+}
+
+// confirmRepair runs on the leader. It succeeds if the caller may take the place of the member with its
+// name, and the other voters have everything that was ever committed. lacks is not empty if they have
+// forgotten what the caller has.
+//
+// A caller that has stopped takes no part in Raft. So the barrier commits on a majority without it, and
+// each of those voters has every earlier entry.
+func (m *membership) confirmRepair(ctx context.Context, request *slimcppb.ConfirmRepairRequest) (lacks string, err error) {
+	if err := m.lockAsLeader(ctx); err != nil {
+		return "", err
+	}
+	defer m.changeLock.unlock()
+	old, err := m.memberToRepair(ctx, request)
+	if err != nil {
+		return "", err
+	}
+	if err := m.poller.checkQuorumWithout(ctx, old); err != nil {
+		return "", fmt.Errorf("%w%.0w", err, errNotYet)
+	}
+	// Compare first, since the barrier lengthens the log. But only the barrier shows that this replica still leads.
+	if lacks, err = m.dir.Lacks(request.GetWitness(), m.store.View().Generation()); err != nil {
+		return "", err
+	}
+	if err := m.leader.barrier(ctx); err != nil {
+		return "", err
+	}
+	if lacks == "" && request.GetCaller().GetReplicaId() != old.ReplicaID {
+		m.recordRepair(ctx, old, peer.Shorten(request.GetCause()))
+	}
+	return lacks, nil
+}
+
+// memberToRepair returns the member whose files the caller has, or why the caller must not replace it.
+func (m *membership) memberToRepair(ctx context.Context, request *slimcppb.ConfirmRepairRequest) (Member, error) {
+	caller, view := request.GetCaller(), m.store.View()
+	if err := peer.CheckNames(caller.GetReplicaId(), caller.GetAdvertise(), request.GetClusterId()); err != nil {
+		return Member{}, fmt.Errorf("%w: %w", ErrMembership, err)
+	}
+	old, stillRuns := m.raft.member(caller.GetReplicaId())
+	if !stillRuns {
+		old, _ = m.findPredecessor(caller.GetReplicaId(), caller.GetAdvertise())
+	}
+	record, known := view.Replica(old.ReplicaID)
+	switch name := fsm.ReplicaName(caller.GetReplicaId()); {
+	case CallerReplica(ctx) != caller.GetReplicaId():
+		return old, fmt.Errorf("%w: %s asks for %s", ErrMembership, CallerReplica(ctx), caller.GetReplicaId())
+	case request.GetClusterId() != "" && request.GetClusterId() != m.dir.ClusterID():
+		return old, fmt.Errorf("%w: its files are of cluster %s, and %s leads %s", ErrMembership, request.GetClusterId(), m.raft.ownID, m.dir.ClusterID())
+	case old.Address != caller.GetAdvertise() || old.ReplicaID == "":
+		return old, fmt.Errorf("%w: no member named %s is at %s: it was removed, or is a copy", ErrMembership, name, caller.GetAdvertise())
+	case !m.options.Peers.Autopilot.DeadServerCleanup:
+		return old, fmt.Errorf("%w: autopilot.dead_server_cleanup is off", ErrMembership)
+	case known && record.Demoted:
+		return old, fmt.Errorf("%w: an operator has demoted %s, and its successor would vote", ErrMembership, name)
+	case caller.GetSchema() < view.ActiveSchema():
+		return old, fmt.Errorf("%w: it knows schema %d, and the cluster uses %d: upgrade it", ErrMembership, caller.GetSchema(), view.ActiveSchema())
+	}
+	if !stillRuns { // A member that still runs may be unable to prove that it is one. It asks again when it has stopped.
+		if err := m.validateJoin(ctx, caller); err != nil {
+			return old, err
+		}
+	}
+	switch status := m.poller.poll(ctx, []Member{old})[0]; {
+	case status.Answers() && status.BootID != caller.GetBootId():
+		return old, fmt.Errorf("%w: %s runs in another process, so this is a copy", ErrMembership, old.ReplicaID)
+	case status.Healthy:
+		return old, fmt.Errorf("%s is healthy%.0w", old.ReplicaID, errNotYet)
+	}
+	return old, nil
+}
+
+// recordRepair puts a repair and its cause into the events and the audit history, which outlast the bad disk.
+func (m *membership) recordRepair(ctx context.Context, old Member, cause string) {
+	m.logger.Warn("confirmed that a replica may set its files aside and join again", "replica", old.ReplicaID, "cause", cause)
+	err := m.leader.proposeInCurrentTerm(ctx, &slimcppb.Command{
+		Caller: &slimcppb.Caller{Identity: old.ReplicaID, Proof: "replica", Address: old.Address, Action: "repair replica", Subject: "replica=" + old.ReplicaID},
+		Payload: &slimcppb.Command_MarkReplica{MarkReplica: &slimcppb.MarkReplica{
+			ReplicaId: old.ReplicaID, Failure: "it sets its files aside and joins again: " + cause,
+		}},
+	})
+	if err != nil {
+		m.logger.Warn("could not record a repair", "replica", old.ReplicaID, "error", err)
+	}
+}

@@ -1,0 +1,98 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/internal/sleep"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// repairWatch stops a running replica that needs a repair, but only after a leader has confirmed that the
+// cluster can do without it. Until then its memory may have the last copy of the state.
+type repairWatch struct {
+	*membership
+
+	// lastWitness is what the replica knew to be committed when it stopped. Its log may be gone by now.
+	lastWitness atomic.Pointer[slimcppb.Witness]
+}
+
+// run looks for the faults that keep a replica out of Raft, until the context ends.
+func (w *repairWatch) run(ctx context.Context) {
+	sleep.EveryAligned(ctx, fileCheckPeriod, func() {
+		if cause := w.findCause(); cause != nil && w.life.failure() == nil {
+			w.stopIfConfirmed(ctx, cause)
+		}
+	})
+}
+
+func (w *repairWatch) findCause() error {
+	switch gone, fence := w.dir.Log.Gone(), w.dir.FenceReason(); {
+	case gone != nil:
+		return raftlog.DamageIn(gone) // A file that is only out of reach causes no repair.
+	case fence != "":
+		return errors.New(fence)
+	}
+	// An image from before a removal lacks the membership key that the removal has made.
+	if refusal := w.dials.lastingRefusal(); refusal != "" && w.raft.leaderID() == "" {
+		return errors.New(refusal)
+	}
+	return nil
+}
+
+// stopIfConfirmed asks the leader once, and reports whether it has stopped the replica.
+func (w *repairWatch) stopIfConfirmed(ctx context.Context, cause error) bool {
+	witness := w.dir.Witness(w.store.View().Generation())
+	answer, err := w.ask(ctx, witness)
+	if lacks := peer.Shorten(answer.GetLacks()); lacks != "" {
+		err = errors.Join(fmt.Errorf("%w: %s", datadir.ErrMayBeOnlyCopy, lacks), w.dir.KeepAsOnlyCopy(lacks))
+	}
+	if err != nil {
+		if ctx.Err() == nil {
+			w.limitedLogger.Warn("this replica does not repair itself", "reason", err)
+		}
+		return false
+	}
+	if !errors.Is(cause, ErrStoreFailed) {
+		cause = raftlog.Damaged(fmt.Errorf("%w: %w", ErrStoreFailed, cause))
+	}
+	w.lastWitness.Store(witness)
+	w.life.fail(cause)
+	return true
+}
+
+func (w *repairWatch) ask(ctx context.Context, witness *slimcppb.Witness) (*slimcppb.ConfirmRepairResponse, error) {
+	if err := w.dir.CheckMayRepair(); err != nil {
+		return nil, err
+	}
+	if own, _ := w.raft.member(w.raft.ownID); w.leader.checkLeading() == nil { // It needs another leader to ask.
+		if err := w.poller.checkQuorumWithout(ctx, own); err != nil {
+			return nil, err
+		}
+		if err := w.stepDown(ctx); err != nil {
+			return nil, err
+		}
+		settling, cancel := context.WithTimeout(ctx, reachTimeout)
+		defer cancel()
+		if err := w.readiness.wait(settling); err != nil {
+			return nil, err
+		}
+	}
+	peers := w.options.Peers
+	contacts := &repairContacts{own: peers.Advertise}
+	for _, member := range w.raft.otherMembers() {
+		contacts.add(member.Address)
+	}
+	contacts.add(peers.Join...)
+	return askForRepair(ctx, w.network, contacts.list(), &slimcppb.ConfirmRepairRequest{
+		Caller: &slimcppb.JoinRequest{
+			ReplicaId: w.raft.ownID, BootId: w.bootID, Advertise: peers.Advertise, Version: w.options.Version, Schema: w.store.Schema(),
+		},
+		ClusterId: w.dir.OwnOrJoiningClusterID(), Witness: witness,
+	})
+}

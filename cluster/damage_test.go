@@ -214,7 +214,7 @@ func TestReplicaThatStandsStillIsNotHealthy(t *testing.T) {
 		propose(t, e.replicas["a"], register(0))
 		eventually(t, "the leader sees it", func() bool {
 			status := e.replicas["a"].Status(t.Context())
-			return status.FailureTolerance == 0 && strings.Contains(memberOf(t, status, id).Problem, "has written none")
+			return status.FailureTolerance == 0 && strings.Contains(memberOf(t, status, id).Problem, "cannot be written: refused")
 		})
 		logs.setFailure(nil)
 		eventually(t, "it is well again", func() bool { return e.replicas["a"].Status(t.Context()).FailureTolerance == 1 })
@@ -287,7 +287,7 @@ func TestDamagedLogFileIsRefused(t *testing.T) {
 		_, recovered := cluster.Recover(t.Context(), cluster.RecoverOptions{DataDir: dir, Advertise: "a:1"})
 		for _, err := range []error{opened, planned, recovered} {
 			text := fmt.Sprint(err)
-			if !errors.Is(err, cluster.ErrStoreFailed) || strings.Contains(text, "\n") || strings.Count(text, path) != 1 || !strings.Contains(text, "join again") {
+			if !errors.Is(err, cluster.ErrStoreFailed) || strings.Contains(text, "\n") || strings.Count(text, path) != 1 || cluster.RepairCause(err) == nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		}

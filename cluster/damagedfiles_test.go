@@ -339,7 +339,7 @@ func TestALogThatIsDamagedUnderARunningReplicaStopsIt(t *testing.T) {
 					t.Error("it has acknowledged a change")
 				}
 				waitDone(t, replica)
-				if text := fmt.Sprint(replica.Err()); !errors.Is(replica.Err(), cluster.ErrStoreFailed) || !strings.Contains(text, path+" is damaged") || !strings.HasSuffix(text, "join again") {
+				if text := fmt.Sprint(replica.Err()); !errors.Is(replica.Err(), cluster.ErrStoreFailed) || !strings.Contains(text, path+" is damaged") || cluster.RepairCause(replica.Err()) == nil {
 					t.Errorf("it stops with %v", replica.Err())
 				}
 			})

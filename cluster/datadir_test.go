@@ -133,7 +133,7 @@ func TestDamagedSnapshotWithoutLogStopsTheStart(t *testing.T) {
 	options := cluster.Options{DataDir: t.TempDir()}.WithTrailingLogs(1)
 	snapshots := twoSnapshots(t, options)
 	damage(t, snapshots[len(snapshots)-1])
-	if _, err := open(t, options); !errors.Is(err, cluster.ErrStoreFailed) || !strings.Contains(err.Error(), setAside) {
+	if _, err := open(t, options); !errors.Is(err, cluster.ErrStoreFailed) || cluster.RepairCause(err) == nil {
 		t.Fatalf("start over a hole in the log: %v", err)
 	}
 	if left := snapshotDirs(t, options.DataDir); len(left) != len(snapshots) {
@@ -159,7 +159,7 @@ func TestLogWithoutIdentityIsRefused(t *testing.T) {
 	if err := os.Remove(filepath.Join(options.DataDir, "identity.json")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := open(t, options); !errors.Is(err, cluster.ErrDataDir) || !strings.Contains(err.Error(), setAside) {
+	if _, err := open(t, options); !errors.Is(err, cluster.ErrDataDir) || cluster.RepairCause(err) == nil {
 		t.Fatalf("start without identity: %v", err)
 	}
 }
@@ -184,7 +184,8 @@ func TestDamagedIdentityIsRefused(t *testing.T) {
 			err = again.Err()
 			stop(t, again)
 		}
-		if err == nil || !strings.Contains(err.Error(), setAside) {
+		isForeign := strings.Contains(name, "another") // That is somebody's mistake, and no cause for a repair.
+		if errors.Is(err, cluster.ErrWrongCluster) != isForeign || (cluster.RepairCause(err) == nil) != isForeign {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
-// fillDisk makes every write to an open file of this process fail, for want of space,
-// until the returned function is called.
+// fillDisk makes every write to an open file of this process fail until the returned function is
+// called. Reads go on, as on a full disk, but the error is EBADF.
 func fillDisk(t *testing.T, path string) (clean func()) {
 	t.Helper()
 	const open = "/proc/self/fd"
@@ -37,7 +37,7 @@ func fillDisk(t *testing.T, path string) (clean func()) {
 		if link, err := entry.Info(); err != nil || link.Mode().Perm()&0o200 == 0 { // it is open for reading only
 			continue
 		}
-		full, err := syscall.Open("/dev/full", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
+		full, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,9 +73,9 @@ func TestReplicaWithAFullDiskIsNotHealthy(t *testing.T) {
 		eventually(t, "the leader sees it", func() bool {
 			status := e.replicas["a"].Status(t.Context())
 			b := memberOf(t, status, id)
-			return status.FailureTolerance == 0 && !b.Healthy && strings.Contains(b.Problem, "no space left")
+			return status.FailureTolerance == 0 && !b.Healthy && strings.Contains(b.Problem, syscall.EBADF.Error())
 		})
-		if problem := e.replicas["b"].DiskProblem(); !strings.Contains(problem, "no space left") {
+		if problem := e.replicas["b"].DiskProblem(); !strings.Contains(problem, syscall.EBADF.Error()) {
 			t.Errorf("it says of its disk: %q", problem)
 		}
 		if err := e.replicas["a"].Demote(t.Context(), "c"); !errors.Is(err, cluster.ErrMembership) {

@@ -155,6 +155,7 @@ func TestAReplicaWithAnotherHistoryWinsNoElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := twoHistories(t, false, func(*cluster.Options) {})
 		e.killAll()
+		without("committed")(t, e.dirs["c"]) // Otherwise c's state would tell it that b has lost entries.
 		b, c := e.start("b", patient), e.start("c")
 		term := b.Raft().CurrentTerm()
 		if bubble.PassAndSettle(recordingTime); b.Raft().CurrentTerm() != term || !strings.Contains(c.Alarm(), "has another history") {
@@ -238,6 +239,7 @@ func TestALeadersDeathInARestoreEndsInAnElection(t *testing.T) {
 			e.kill(name)
 			e.start(name)
 		}
+		waitReady(t, e.replicas["b"])
 		propose(t, e.replicas["b"], register(2))
 		e.start("a")
 		for name, replica := range e.replicas {
@@ -255,7 +257,7 @@ func TestAFollowerGivesUpAnEntryAfterARestore(t *testing.T) {
 		e.kill("c")
 		e.kill("b")
 		e.start("a", patient)
-		e.start("b")
+		waitReady(t, e.start("b"))
 		propose(t, e.replicas["b"], register(2))
 		if view := read(t, e.start("c")); hasNode(view, 1) || !hasNode(view, 2) {
 			t.Errorf("c has %v", nodeIDs(view))

@@ -81,14 +81,16 @@ func TestWorkThatDoesNotEndHoldsUpNobody(t *testing.T) {
 func TestTransferIsTriedOnceInATerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
-		disk := &faultyLogs{}
-		e.start("a")
-		e.start("b", func(o *cluster.Options) { *o = o.WithLogs(disk.wrap) })
+		var lags atomic.Bool
+		e.start("a", losing(func(to string, request any) bool {
+			return lags.Load() && strings.HasPrefix(to, "b-") && !isHeartbeat(request)
+		}, losesNothing))
+		e.start("b")
 		e.start("c")
 		e.unite("a", "b", "c")
 		e.waitVoters("a", "b", "c")
 		e.transfer("a")
-		disk.setFailure(errors.New("no space left on device"))
+		lags.Store(true)
 		propose(t, e.replicas["a"], register(1))
 		if to, err := e.replicas["a"].TransferLeadership(t.Context(), "b"); err == nil || errors.Is(err, cluster.ErrMembership) {
 			t.Fatalf("transfer to a follower that cannot catch up: %q, %v", to, err)
@@ -97,7 +99,7 @@ func TestTransferIsTriedOnceInATerm(t *testing.T) {
 			t.Errorf("the same transfer again: %v", err)
 		}
 		propose(t, e.replicas["a"], register(2))
-		disk.setFailure(nil)
+		lags.Store(false)
 		// Who names nobody gets another one.
 		eventually(t, "a transfer to another replica", func() bool {
 			to, err := e.replicas["a"].TransferLeadership(t.Context(), "")

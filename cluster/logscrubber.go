@@ -64,6 +64,8 @@ func (s *logScrubber) report(damage *raftlog.Damage) bool {
 	return true
 }
 
+func (s *logScrubber) hasDamage() bool { return s.damage.Load() != nil }
+
 // problem returns the damage that is not mended yet, or "".
 func (s *logScrubber) problem() string {
 	if damage := s.damage.Load(); damage != nil {
@@ -82,7 +84,7 @@ func (s *logScrubber) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if s.damage.Load() == nil {
+		if !s.hasDamage() {
 			s.scrub(ctx)
 		}
 		if damage := s.damage.Load(); damage != nil {

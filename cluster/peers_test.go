@@ -101,11 +101,8 @@ func (e *ensemble) start(name string, change ...func(*cluster.Options)) *cluster
 	return replica
 }
 
-func (e *ensemble) open(name string, change ...func(*cluster.Options)) (*cluster.Replica, error) {
-	e.tb.Helper()
-	if e.dirs[name] == "" {
-		e.dirs[name] = e.tb.TempDir()
-	}
+// options returns the options of a replica, with a new listener.
+func (e *ensemble) options(name string, change ...func(*cluster.Options)) cluster.Options {
 	options := cluster.Options{
 		Name: name, Version: "test", DataDir: e.dirs[name], Timings: testTimings,
 		Peers: &cluster.Peers{
@@ -116,6 +113,15 @@ func (e *ensemble) open(name string, change ...func(*cluster.Options)) (*cluster
 	for _, change := range change {
 		change(&options)
 	}
+	return options
+}
+
+func (e *ensemble) open(name string, change ...func(*cluster.Options)) (*cluster.Replica, error) {
+	e.tb.Helper()
+	if e.dirs[name] == "" {
+		e.dirs[name] = e.tb.TempDir()
+	}
+	options := e.options(name, change...)
 	store := fsm.NewWithSchema(cmp.Or(e.knownSchema, fsm.SchemaVersion))
 	logger := e.logger
 	if logger == nil {

@@ -8,12 +8,14 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func TestRecoveryFromALostQuorum(t *testing.T) {
@@ -246,5 +248,23 @@ func TestRecoveryRefusesADistrustedState(t *testing.T) {
 		if _, err := cluster.Recover(t.Context(), cluster.RecoverOptions{DataDir: e.dirs["a"], Advertise: "a:1"}); err != nil {
 			t.Errorf("without: %v", err)
 		}
+	})
+}
+
+func TestARecoveryAllowsTheNamesThatAreNotBlocked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		e.killAll()
+		options := cluster.RecoverOptions{DataDir: e.dirs["a"], Advertise: "a:1", Block: []string{"x"}}
+		if _, err := cluster.Recover(t.Context(), options); !errors.Is(err, cluster.ErrUnknownReplica) {
+			t.Errorf("with a misspelt name: %v", err)
+		}
+		options.Block = []string{"c"}
+		done, err := cluster.Recover(t.Context(), options)
+		must.Succeed(t, err)
+		if view := read(t, e.start("a")); !slices.Equal(done.MayReturn, []string{"b"}) || view.NameDenied("b") || !view.NameDenied("c") {
+			t.Errorf("%v may return; b is denied: %t, and c: %t", done.MayReturn, view.NameDenied("b"), view.NameDenied("c"))
+		}
+		e.wantNotRepaired(e.startInVain("b"), "no member named b")
 	})
 }

@@ -196,9 +196,6 @@ func TestSnapshotRightAfterStart(t *testing.T) {
 	}
 }
 
-// setAside is what an operator is told to do about a directory of no more use.
-const setAside = "set the data directory aside and let the replica join again"
-
 func TestNewerCommandStopsTheReplica(t *testing.T) {
 	options := cluster.Options{DataDir: t.TempDir()}
 	replica := start(t, options)

@@ -316,7 +316,7 @@ func TestTheStatusOfASlowFollower(t *testing.T) {
 }
 
 func TestALeaderWhoseDiskStaysSlowHandsOver(t *testing.T) {
-	for _, sync := range []time.Duration{200 * time.Millisecond, time.Second, 3 * time.Second} {
+	for _, sync := range []time.Duration{200 * time.Millisecond, time.Second, 2 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newSlowCluster(t)
 			c.slow("b", 20*time.Millisecond)
@@ -562,7 +562,7 @@ func TestARestoreReachesSlowFollowers(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, disk := range disks {
-			disk.takes.Store(int64(8 * time.Second))
+			disk.takes.Store(int64(25 * time.Second)) // longer than a busy follower otherwise keeps its leader
 			defer disk.takes.Store(0)
 		}
 		term := a.Raft().CurrentTerm()

@@ -36,8 +36,8 @@ func wantRefused(t *testing.T, options cluster.Options, cause string) {
 	if err == nil {
 		stop(t, replica)
 	}
-	if text := fmt.Sprint(err); !strings.Contains(text, cause) || !strings.Contains(text, setAside) {
-		t.Errorf("the start ends with %v, want %q and the remedy", err, cause)
+	if text := fmt.Sprint(err); !strings.Contains(text, cause) || cluster.RepairCause(err) == nil {
+		t.Errorf("the start ends with %v, want %q as a cause for a repair", err, cause)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -51,6 +51,7 @@ func TestSnapshotThatTakesLong(t *testing.T) {
 	for _, name := range []string{"c", "b", "a"} {
 		e.kill(name)
 		waitReady(t, e.start(name, steady, func(o *cluster.Options) { *o = o.WithTrailingLogs(1) }))
+		e.waitApplied(propose(t, e.replicas[name], registerNamed("restarted", uint64(name[0]))).Index) // Raft has applied nothing before.
 		snapshot(t, e.replicas[name])
 		e.kill(name)
 		waitReady(t, e.start(name, steady))

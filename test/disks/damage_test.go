@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -47,6 +46,9 @@ func drawDamage(name string, random *rand.Rand) testCase {
 		targets = append(targets, snapshotMeta, snapshotMeta, snapshotState, anySnapshotFile)
 	}
 	d.target = pick(random, targets...)
+	if random.IntN(25) == 0 {
+		return testCase{name: name, run: hang{atLeader: d.role != follows, after: random.IntN(4)}.run}
+	}
 	if random.IntN(5) == 0 {
 		d.edit = pick(random, deleteFile, deleteFile, replaceWithOlder, replaceWithOlder, overwriteWithOlder, truncate, zeroPage, flipBit)
 		if random.IntN(4) == 0 {
@@ -87,25 +89,21 @@ func (d damage) run(x *trial) {
 		x.cp3.raft = reluctant
 	}
 	x.start(x.cp3)
-	if x.awaitStart(x.cp3); x.cp3.Exited() {
-		x.supervise()
-		x.outcome = "it does not start, and says why"
-		return // It has not met the others, so it has passed nothing on.
-	}
+	x.awaitStart(x.cp3)
 	x.start(x.cp1)
 	if d.role != follows {
 		x.letLead()
 	}
 	x.start(x.cp2)
 	d.addNewcomer(x)
-	x.settleAndMend()
+	x.settle()
 }
 
-// letLead waits until cp-3 has fed cp-1, or has stopped. cp-1 lags and cp-2 is down, so only cp-3 can lead.
+// letLead waits until cp-3 has fed cp-1, or has given up. cp-1 lags and cp-2 is down, so only cp-3 can lead.
 func (x *trial) letLead() {
 	began := time.Now()
 	x.pollFor(x.t.Context(), leadTime+*patience, "cp-3 leads", func() error {
-		if !x.cp3.runsNow() || time.Since(began) > leadTime {
+		if !x.cp3.runsNow() || x.cp3.asksForRepair() || time.Since(began) > leadTime {
 			return nil
 		}
 		_, err := x.read(x.t.Context(), x.cp1)
@@ -146,13 +144,9 @@ func (d damage) runLive(x *trial) {
 	x.settle()
 
 	x.stop(x.cp3)
-	if entries, _ := os.ReadDir(x.cp3.Member.DataDir); d.target.name == dataDirectory.name && !slices.ContainsFunc(entries, isLog) {
-		x.replace(x.cp3) // A start would find no past, and wait to be joined.
-	} else {
-		x.note("it is restarted")
-		x.start(x.cp3)
-	}
-	x.settleAndMend()
+	x.note("it is restarted")
+	x.start(x.cp3)
+	x.settle()
 }
 
 func isLog(entry fs.DirEntry) bool { return entry.Name() == logName }

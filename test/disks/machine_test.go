@@ -19,6 +19,7 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/disks/internal/judge"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -101,6 +102,15 @@ func (x *trial) stop(machines ...*machine) {
 }
 
 func (m *machine) runsNow() bool { return m.started && !m.Exited() }
+
+// setAside returns the folders that its repairs have made.
+func (m *machine) setAside() []string {
+	return must.Value(filepath.Glob(filepath.Join(m.Member.DataDir, "set-aside-*")))
+}
+
+func (m *machine) asksForRepair() bool {
+	return slices.ContainsFunc(outputOf(m.Process), func(line string) bool { return strings.Contains(line, asksForRepair) })
+}
 
 func outputOf(p *process.Process) []string {
 	var output []string

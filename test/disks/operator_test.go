@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -85,10 +84,10 @@ func (x *trial) awaitRead(ctx context.Context, m *machine) {
 	})
 }
 
-// awaitStart waits until a replica answers operators, or has stopped.
+// awaitStart waits until a replica answers operators, has stopped, or asks whether it may repair itself.
 func (x *trial) awaitStart(m *machine) {
 	x.poll(x.t.Context(), m.name+" starts", func() (err error) {
-		if m.runsNow() {
+		if m.runsNow() && !m.asksForRepair() {
 			_, _, err = m.status(x.t.Context())
 		}
 		return err
@@ -135,19 +134,6 @@ func (x *trial) join(ctx context.Context, newcomer, member *machine) bool {
 		}
 		return fmt.Errorf("%w, after %q", err, last)
 	})
-}
-
-// replace follows the manual for a replica whose directory must be set aside.
-func (x *trial) replace(m *machine) {
-	x.stop(m)
-	x.note("%s is replaced", m.name)
-	if err := os.Rename(m.Member.DataDir, m.Member.DataDir+".failed"); !errors.Is(err, os.ErrNotExist) {
-		x.must(err)
-	}
-	member := x.running()[0]
-	m.harm, m.raft = judge.Unharmed, usualTimeouts
-	x.start(m)
-	x.join(x.t.Context(), m, member)
 }
 
 // save saves the state. The outcome of every change must be known.

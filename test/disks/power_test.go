@@ -23,6 +23,7 @@ type fate int
 const (
 	proceed  fate = iota
 	failSync      // the call, which is a sync, returns an error
+	hangSync      // the call, which is a sync, does not return
 	cutPower      // the power goes before the call has any effect
 )
 
@@ -108,6 +109,8 @@ func (p *power) answer(m *machine, cmd *exec.Cmd, call syncs.Call) syncs.Answer 
 	case decided == cutPower:
 		p.cutLocked()
 		return failure
+	case decided == hangSync:
+		return syncs.Answer{Delay: *patience, Errno: syscall.EIO}
 	case decided == failSync:
 		p.check(disk.FailSync(call.Descriptor))
 		return failure

@@ -31,6 +31,8 @@ func aimedCases() []testCase {
 		{name: "join", run: cut{step: joinBySnapshot, model: volatile.Torn, call: 8}.run},
 		{name: "installation", run: cut{step: installation, all: true, model: volatile.Names, call: 12}.run},
 		{name: "snapshot", bulky: true, run: cut{step: snapshotAtLeader, model: volatile.Journal, call: 4}.run},
+		{name: "repair", run: cut{step: repair, model: volatile.POSIX, call: 9}.run},
+		{name: "hung-leader", run: hang{atLeader: true}.run},
 		{name: "recover", run: cut{step: recovery, model: volatile.POSIX, call: 12}.run},
 	}
 	for call := 1; call <= 6; call++ {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/disks/internal/judge"
@@ -14,10 +15,16 @@ import (
 // maxStarts bounds how often a replica is started in one case, so that one that never returns fails the case.
 const maxStarts = 40
 
+// Words in the log of a replica that repairs itself.
+const (
+	asksForRepair = "asking the leader whether"
+	hasSetAside   = "has set its files aside"
+)
+
 // harmOf returns what has happened to a replica's disk. A restore that the cluster has dropped counts as
-// damage on a replica that still has its snapshot.
+// damage on a replica that still has its snapshot, or has set it aside.
 func (x *trial) harmOf(m *machine) judge.Harm {
-	if x.image != nil && x.history.RestoreWasDropped() && x.hasNewSnapshot(m) {
+	if x.image != nil && x.history.RestoreWasDropped() && (x.hasNewSnapshot(m) || len(m.setAside()) > 0) {
 		return judge.Damaged
 	}
 	return m.harm
@@ -30,8 +37,8 @@ func (x *trial) verdictOn(m *machine, seen judge.Replica) judge.Verdict {
 	if err != nil {
 		x.fail("%s: %v", m.name, err)
 	}
-	if verdict != judge.Serves && verdict != judge.Pending {
-		x.outcome = "one replica " + string(verdict)
+	if slices.ContainsFunc(seen.Output, func(line string) bool { return strings.Contains(line, hasSetAside) }) {
+		x.outcome = "one replica repairs itself"
 	}
 	return verdict
 }
@@ -47,33 +54,18 @@ func (x *trial) supervise() {
 			continue
 		}
 		if len(m.runs) >= maxStarts {
-			x.fail("%s stops at every start, although its files were not damaged: %s", m.name, judge.LastWords(outputOf(m.Process)))
+			x.fail("%s stops at every start, and never returns: %s", m.name, judge.LastWords(outputOf(m.Process)))
 		}
 		x.start(m)
 	}
 }
 
 // settle ends a case, or a part of one. A change must be acknowledged, and each replica that was started
-// must serve the same right state, or be allowed to stay out. It returns that state.
-func (x *trial) settle() []string {
-	state, _ := x.settleAndListAbsent()
-	return state
-}
-
-// settleAndMend is like settle, but then replaces the replicas that stay out, and settles again.
-func (x *trial) settleAndMend() {
-	if _, absent := x.settleAndListAbsent(); len(absent) > 0 {
-		for _, m := range absent {
-			x.replace(m)
-		}
-		x.settle()
-	}
-}
-
-func (x *trial) settleAndListAbsent() (state []string, absent []*machine) {
+// must vote, and serve the same right state. It returns that state.
+func (x *trial) settle() (state []string) {
 	x.change(x.t.Context(), 1)
 	x.poll(x.t.Context(), "the cluster settles", func() error {
-		state, absent = nil, nil
+		state = nil
 		var open []error
 		for _, m := range x.machines {
 			if !m.started {
@@ -81,8 +73,6 @@ func (x *trial) settleAndListAbsent() (state []string, absent []*machine) {
 			}
 			verdict, own, why := x.examine(m)
 			switch {
-			case verdict == judge.Stopped || verdict == judge.StaysOut:
-				absent = append(absent, m)
 			case verdict != judge.Serves:
 				open = append(open, fmt.Errorf("%s %s: %s", m.name, verdict, why))
 			case state != nil && !slices.Equal(state, own): // A change may have come between the reads.
@@ -96,7 +86,7 @@ func (x *trial) settleAndListAbsent() (state []string, absent []*machine) {
 		}
 		return errors.Join(open...)
 	})
-	return state, absent
+	return state
 }
 
 // examine returns the verdict on a replica, the state that it serves, and what it has answered.
@@ -109,7 +99,7 @@ func (x *trial) examine(m *machine) (verdict judge.Verdict, state []string, answ
 	state, readErr := x.read(x.t.Context(), m)
 	seen := judge.Replica{
 		Serves: readErr == nil,
-		Votes:  row.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_VOTER || row.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_LEADER,
+		Votes:  row.GetHealthy() && (row.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_VOTER || row.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_LEADER),
 	}
 	if row.GetReason() == slimcppb.Reason_REASON_REPLICA_CORRUPT {
 		seen.Fence = row.GetProblem()

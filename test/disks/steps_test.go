@@ -3,12 +3,16 @@
 package disks_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/slim-cp/slim-cp/test/disks/internal/judge"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -28,6 +32,7 @@ var (
 	snapshotAtLeader = snapshotStep("a snapshot of the leader", true)
 	installation     = &step{name: "an installation", run: cutInstallation}
 	recovery         = &step{name: "recover", run: cutRecovery}
+	repair           = &step{name: "a repair", run: cutRepair, beginsAt: "repair.json"}
 	restoreAtLeader  = restoreStep("a restore, at the leader", restorePlan{allRun: true})
 
 	steps = []*step{
@@ -39,6 +44,7 @@ var (
 		snapshotStep("a snapshot of a follower", false),
 		installation,
 		recovery,
+		repair,
 		restoreAtLeader,
 		restoreStep("a restore, at a follower", restorePlan{allRun: true, atFollower: true}),
 		restoreStep("a restore with one replica down, at the leader", restorePlan{}),
@@ -147,6 +153,35 @@ func cutInstallation(x *trial, c cut) {
 	x.settle()
 }
 
+// cutRepair interrupts a replica that sets its files aside. They must all be in one folder afterwards.
+func cutRepair(x *trial, c cut) {
+	x.load(pick(x.random, logged, restored))
+	damage{target: fixedTarget("the identity", "identity.json"), edit: truncate}.apply(x)
+	log := must.Value(os.ReadFile(filepath.Join(x.cp3.Member.DataDir, logName)))
+	x.must(x.power.track(x.machines))
+	x.start(x.cp1, x.cp2)
+	x.change(x.t.Context(), 1)
+	x.start(c.during(x, x.cp3, func(ctx context.Context) {
+		x.start(x.cp3)
+		x.poll(ctx, "cp-3 sets its files aside", func() error {
+			if len(x.cp3.runs) == 1 {
+				return errors.New("it has not stopped")
+			}
+			return nil
+		})
+	})...)
+	x.settle()
+	folders := x.cp3.setAside()
+	if len(folders) != 1 {
+		x.fail("cp-3 has the folders %v", folders)
+	}
+	// Each start writes a meta page, and those are the file's first two pages.
+	kept, err := os.ReadFile(filepath.Join(folders[0], logName))
+	if metaEnd := 2 * os.Getpagesize(); err != nil || len(kept) < metaEnd || !bytes.Equal(kept[metaEnd:], log[metaEnd:]) {
+		x.fail("%s lacks the old log: %v", folders[0], err)
+	}
+}
+
 // cutRecovery interrupts "cluster recover" on the last replica of three. In half of the cases the machine
 // starts the replica when it boots, before the operator repeats the command.
 func cutRecovery(x *trial, c cut) {
@@ -227,7 +262,7 @@ func cutRestore(x *trial, c cut, plan restorePlan) {
 		x.change(x.t.Context(), 8) // The log then reaches beyond the index of the restored snapshot.
 		x.start(late)
 	}
-	x.settleAndMend()
+	x.settle()
 	if answer != nil {
 		for _, m := range x.machines {
 			m.harm = judge.Unharmed

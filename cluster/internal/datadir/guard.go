@@ -26,7 +26,9 @@ func (p Position) Contradicts(other Position) bool {
 // that it succeeded, so nothing is lost.
 func (d *Dir) FenceForConflict(finding string) error {
 	known := d.LastCommitted()
-	if known == d.InstalledSnapshot() && !d.logHas(known) {
+	// The log must end with the library's empty entry, since an index that was lost also stands at the snapshot.
+	end, err := d.lastIndex()
+	if known.Index != 0 && known == d.InstalledSnapshot() && !d.logHas(known) && err == nil && end <= known.Index+1 {
 		d.Fence(fenceDroppedRestore + " on the other replicas: " + finding)
 	} else {
 		d.Fence(fmt.Sprintf("%s: %s; the entries here are committed up to index %d", fenceOnlyCopy, finding, known.Index))

@@ -12,8 +12,12 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxWitnessEntries is how many entries are searched for a command that can be read.
-const maxWitnessEntries = 1024
+const (
+	// maxWitnessEntries is how many entries are searched for a command that can be read.
+	maxWitnessEntries = 1024
+	// firstRestoredGeneration is the generation of the state after a cluster's first restore.
+	firstRestoredGeneration = 2
+)
 
 // Witness returns what this running replica knows to be committed. generation is that of its state.
 func (d *Dir) Witness(generation uint64) *slimcppb.Witness {
@@ -56,7 +60,7 @@ func storedWitness(root dirPath) *slimcppb.Witness {
 func (d *Dir) Lacks(witness *slimcppb.Witness, generation uint64) (string, error) {
 	if witness != nil && witness.DroppedGeneration != nil {
 		// Any snapshot without a later entry looks like a dropped restore, but only a restore raises the generation.
-		if dropped := witness.GetDroppedGeneration(); dropped < max(generation, 1) {
+		if dropped := witness.GetDroppedGeneration(); dropped < max(generation, firstRestoredGeneration) {
 			return fmt.Sprintf("the leader's state is of generation %d, so the snapshot of generation %d is no dropped restore", generation, dropped), nil
 		}
 		return "", nil

@@ -2,6 +2,7 @@ package health
 
 import (
 	"testing"
+	"time"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -21,5 +22,19 @@ func TestVerdictsHaveReasons(t *testing.T) {
 	}
 	if got := Unreachable(Member{}, "p"); got.Reason != slimcppb.Reason_REASON_REPLICA_UNREACHABLE || got.Healthy || got.Answers() {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestOnlyTheLeaderSeesThatALogStandsStill(t *testing.T) {
+	for _, c := range []struct {
+		leads          bool
+		lastWrite, age time.Duration
+		healthy        bool
+	}{{true, time.Minute, time.Minute, false}, {false, time.Minute, time.Minute, true}, {true, maxStall, time.Minute, true}, {true, time.Minute, maxStall, true}} {
+		member := Status{LastIndex: 7, LastWrite: c.lastWrite}
+		Observer{Leads: c.leads, LastIndex: 8, EntryAge: func(uint64) time.Duration { return c.age }}.Judge(&member)
+		if member.Healthy != c.healthy {
+			t.Errorf("%+v: %q", c, member.Problem)
+		}
 	}
 }

@@ -1,5 +1,5 @@
 // Package judge has the rule for faults of disks: whatever happens to one replica's files, that replica
-// mends itself, or stops and names the cause. It serves nothing wrong, and the others lose nothing.
+// votes again by itself, and names the cause of each stop. It serves nothing wrong, and the others lose nothing.
 //
 // A [History] judges the answers to reads, and [Replica.Verdict] what became of a replica. Neither knows
 // which fault a case has made, so no fault can have an exception.

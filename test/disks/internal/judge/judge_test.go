@@ -81,10 +81,11 @@ func TestVerdict(t *testing.T) {
 		"interrupted, stopped": {judge.Replica{Harm: judge.Interrupted, Ended: true, ExitCode: 11, Output: helpful}, judge.NeedsRestart},
 		"damaged, mended":      {judge.Replica{Harm: judge.Damaged, Serves: true, Votes: true, Output: complaint}, judge.Serves},
 		"damaged, silent":      {judge.Replica{Harm: judge.Damaged}, judge.Pending},
-		"damaged, complains":   {judge.Replica{Harm: judge.Damaged, Output: complaint}, judge.StaysOut},
-		"damaged, fenced":      {judge.Replica{Harm: judge.Damaged, Fence: "why"}, judge.StaysOut},
+		"damaged, complains":   {judge.Replica{Harm: judge.Damaged, Output: complaint}, judge.Pending},
+		"damaged, fenced":      {judge.Replica{Harm: judge.Damaged, Fence: "why"}, judge.Pending},
 		"fenced, serves":       {judge.Replica{Harm: judge.Damaged, Fence: "why", Serves: true}, broken},
-		"damaged, stopped":     {judge.Replica{Harm: judge.Damaged, Ended: true, ExitCode: 11, Output: helpful}, judge.Stopped},
+		"damaged, stopped":     {judge.Replica{Harm: judge.Damaged, Ended: true, ExitCode: 11, Output: helpful}, judge.NeedsRestart},
+		"damaged, for good":    {judge.Replica{Harm: judge.Damaged, Ended: true, ExitCode: 10, Output: helpful}, broken},
 		"damaged, no failure":  {judge.Replica{Harm: judge.Damaged, Ended: true, Output: helpful}, broken},
 	} {
 		if got, err := c.replica.Verdict(); got != c.want || (err != nil) != (c.want == broken) {

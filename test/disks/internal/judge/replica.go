@@ -3,6 +3,7 @@ package judge
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // Harm is what has happened to a replica's own disk. A loss of power is no harm.
@@ -15,8 +16,8 @@ const (
 	// Interrupted replicas have had a write fail, or take part in a restore whose outcome is open. They may
 	// stop, and must serve and vote after the next start.
 	Interrupted
-	// Damaged replicas have damaged files, or a restore that the cluster has dropped. They may stay out of
-	// service if they say why.
+	// Damaged replicas have damaged files, or a restore that the cluster has dropped. They may stop or be
+	// fenced if they say why, and must then serve and vote again without an operator.
 	Damaged
 )
 
@@ -34,16 +35,17 @@ type Replica struct {
 	Fence string
 }
 
+// finalExitCodes are those of RestartPreventExitStatus in the replica's unit.
+var finalExitCodes = []int{10, 12}
+
 // Verdict is what has become of a replica.
 type Verdict string
 
 // The verdicts. Pending is the only one that breaks the rule if it lasts.
 const (
-	Pending      Verdict = "neither serves and votes, nor says why"
+	Pending      Verdict = "does not serve and vote"
 	Serves       Verdict = "serves"
 	NeedsRestart Verdict = "stops until it is started again"
-	Stopped      Verdict = "stops and says why"
-	StaysOut     Verdict = "stays out of service and says why"
 )
 
 // Verdict returns what has become of the replica, or how it has broken the rule.
@@ -57,8 +59,6 @@ func (r Replica) Verdict() (Verdict, error) {
 		return "", errors.New("it is fenced, and still answers linearizable reads")
 	case r.Serves && r.Votes:
 		return Serves, nil
-	case r.Harm == Damaged && (r.Fence != "" || hasHelpfulError(r.Output)):
-		return StaysOut, nil
 	}
 	return Pending, nil
 }
@@ -70,8 +70,8 @@ func (r Replica) verdictOnStop() (Verdict, error) {
 	if err := CheckStop(r.ExitCode, r.Output); err != nil {
 		return "", err
 	}
-	if r.Harm == Interrupted {
-		return NeedsRestart, nil
+	if slices.Contains(finalExitCodes, r.ExitCode) {
+		return "", fmt.Errorf("it has stopped with exit code %d, after which its unit does not start it: %s", r.ExitCode, LastWords(r.Output))
 	}
-	return Stopped, nil
+	return NeedsRestart, nil
 }

@@ -47,11 +47,3 @@ func LastWords(output []string) string {
 	}
 	return strings.Join(output[max(0, len(output)-1):], "")
 }
-
-// hasHelpfulError reports whether an ERROR line names a cause and says what to do.
-func hasHelpfulError(output []string) bool {
-	return slices.ContainsFunc(output, func(line string) bool {
-		_, message, isError := strings.Cut(line, "ERROR")
-		return isError && cause.MatchString(message) && advice.MatchString(message)
-	})
-}

@@ -1,0 +1,137 @@
+package cluster_test
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/rig/must"
+)
+
+// overwriteInLog changes each occurrence of a text in a log file, in place.
+func overwriteInLog(t *testing.T, dir string, from, to []byte) {
+	t.Helper()
+	synctest.Wait()
+	path := filepath.Join(dir, "raft.db")
+	content := must.Value(os.ReadFile(path))
+	changed := bytes.ReplaceAll(content, from, to)
+	if bytes.Equal(content, changed) {
+		t.Fatalf("the log lacks %q", from)
+	}
+	file := must.Value(os.OpenFile(path, os.O_WRONLY, 0))
+	_, err := file.Write(changed)
+	must.Succeed(t, errors.Join(err, file.Close()))
+}
+
+// rotEntry damages the entry of node 4711.
+func rotEntry(t *testing.T, dir string) {
+	t.Helper()
+	overwriteInLog(t, dir, []byte("n4711"), []byte("n4712"))
+}
+
+// newRotting returns a cluster that a leads, with node 4711 in an entry that is not the last.
+func newRotting(t *testing.T) *ensemble {
+	t.Helper()
+	e := newRepairable(t)
+	propose(t, e.replicas["a"], register(4711))
+	e.waitApplied(propose(t, e.replicas["a"], register(2)).Index)
+	return e
+}
+
+func hasMended(replica *cluster.Replica) bool {
+	return strings.Contains(strings.Join(replica.Notes(), ""), "has mended its log")
+}
+
+func TestAReplicaWithARottenEntryRepairsItself(t *testing.T) {
+	for _, name := range []string{"a", "c"} {
+		synctest.Test(t, func(t *testing.T) {
+			e := newRotting(t)
+			rotEntry(t, e.dirs[name])
+			e.wantRepaired(e.awaitStop(name))
+		})
+	}
+}
+
+func TestTwoOfThreeRottenLogsStopNothing(t *testing.T) {
+	for _, names := range [][]string{{"b", "c"}, {"a", "c"}} {
+		synctest.Test(t, func(t *testing.T) {
+			e := newRotting(t)
+			for _, name := range names {
+				rotEntry(t, e.dirs[name])
+			}
+			eventually(t, "the status promises no tolerance", func() bool { return e.replicas["b"].Status(t.Context()).FailureTolerance == 0 })
+			propose(t, e.replicas["b"], register(3))
+			eventually(t, "both have mended their logs", func() bool { return hasMended(e.replicas[names[0]]) && hasMended(e.replicas[names[1]]) })
+			e.killAll()
+			for _, name := range names {
+				e.start(name)
+			}
+			if view := read(t, e.replicas["c"]); !hasNode(view, 4711) || !hasNode(view, 3) {
+				t.Errorf("after a restart they have %v", nodeIDs(view))
+			}
+		})
+	}
+}
+
+func TestASingleReplicaMendsARottenEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		options := cluster.Options{DataDir: t.TempDir()}
+		replica := start(t, options)
+		for _, i := range []int{4711, 2} {
+			propose(t, replica, register(i))
+		}
+		rotEntry(t, options.DataDir)
+		eventually(t, "it mends its log", func() bool { return hasMended(replica) })
+		if len(replica.LogDamaged()) == 0 {
+			t.Error("no backup is due")
+		}
+		stop(t, replica)
+		if view := read(t, start(t, options)); !hasNode(view, 4711) {
+			t.Errorf("after a restart it has %v", nodeIDs(view))
+		}
+	})
+}
+
+// The leader meets the entry before it has read its log again.
+func TestALeaderFeedsAFollowerAroundARottenEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		a := e.replicas["a"]
+		e.kill("c")
+		propose(t, a, register(4711))
+		for i := range 300 { // The entry leaves the cache.
+			propose(t, a, register(10+i))
+		}
+		e.kill("b")
+		rotEntry(t, e.dirs["a"])
+		began := time.Now()
+		if view := read(t, e.start("c")); !hasNode(view, 4711) || a.Err() != nil || time.Since(began) > 10*time.Second {
+			t.Errorf("after %s c has %d nodes, and a stops with %v", time.Since(began), len(nodeIDs(view)), a.Err())
+		}
+	})
+}
+
+func TestASurvivorShowsWhatItHadApplied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRotting(t)
+		e.killAll()
+		b := e.start("b")
+		if _, err := b.SaveStaleSnapshot(io.Discard); err != nil || !hasNode(b.View(), 2) {
+			t.Errorf("it has %v, and saves that with %v", nodeIDs(b.View()), err)
+		}
+		e.start("a")
+		e.start("c")
+		waitReady(t, b)
+		e.waitApplied(propose(t, b, register(3)).Index)
+		if a, b := e.replicas["a"].View().Snapshot().ContentHash(), b.View().Snapshot().ContentHash(); a != b {
+			t.Error("the states differ")
+		}
+	})
+}

@@ -1,0 +1,186 @@
+package cluster_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
+	"github.com/slim-cp/slim-cp/test/rig/must"
+)
+
+// Each of the leader's checks is the only one that refuses some case here.
+func TestALeaderRefusesARepair(t *testing.T) {
+	asC := func(o *cluster.Options) { o.Name, o.Peers.Join = "c", []string{"a:1"} }
+	for name, refused := range map[string]func(*testing.T, *ensemble){
+		"after a removal": func(t *testing.T, e *ensemble) {
+			e.kill("c")
+			must.Succeed(t, e.replicas["a"].Remove(t.Context(), "c"))
+			e.wantNotRepaired(e.startInVain("c"), "no member named c is at c:1")
+		},
+		"of a demoted replica": func(t *testing.T, e *ensemble) {
+			must.Succeed(t, e.replicas["a"].Demote(t.Context(), "c"))
+			e.wantNotRepaired(e.withoutIdentity("c"), "has demoted")
+		},
+		"of a copy at another address": func(_ *testing.T, e *ensemble) {
+			e.dirs["d"] = e.liveImage("c")
+			e.wantNotRepaired(e.withoutIdentity("d"), "no member named c is at d:1", asC)
+		},
+		"of a copy that claims the address of a member that is down": func(_ *testing.T, e *ensemble) {
+			e.kill("c")
+			e.dirs["d"] = e.image("c")
+			e.wantNotRepaired(e.withoutIdentity("d"), "cannot reach", asC, func(o *cluster.Options) { o.Peers.Advertise = "c:1" })
+		},
+		"of an original whose copy has taken over": func(t *testing.T, e *ensemble) {
+			c := e.replicas["c"]
+			_, err := slimcppb.NewReplicaServiceClient(e.connAs("a", "", c.ReplicaID())).ConfirmRepair(t.Context(), &slimcppb.ConfirmRepairRequest{
+				Caller: &slimcppb.JoinRequest{ReplicaId: c.ReplicaID(), BootId: "earlier", Advertise: "c:1", Schema: fsm.SchemaVersion},
+			})
+			if !strings.Contains(fmt.Sprint(err), "runs in another process") {
+				t.Errorf("the leader answers %v", err)
+			}
+		},
+		"of the files of another replica": func(t *testing.T, e *ensemble) {
+			e.kill("c")
+			e.dirs["c"] = e.liveImage("b")
+			without("raft.db")(t, e.dirs["c"])
+			e.wantNotRepaired(e.startInVain("c"), "no member named b is at c:1", asC)
+		},
+		"of the files of another cluster": func(t *testing.T, e *ensemble) {
+			e.kill("c")
+			rewriteIdentity(t, e.dirs["c"], func(identity map[string]any) { identity["cluster_id"] = "other" })
+			without("raft.db")(t, e.dirs["c"])
+			e.wantNotRepaired(e.startInVain("c"), "its files are of cluster other")
+		},
+		"while another voter is unhealthy": func(_ *testing.T, e *ensemble) {
+			e.replicas["b"].SetDraining()
+			e.wantNotRepaired(e.withoutIdentity("c"), "only 1 of 2 voters are healthy")
+		},
+		"without a quorum": func(_ *testing.T, e *ensemble) {
+			e.kill("b")
+			e.wantNotRepaired(e.withoutIdentity("c"), "no leader confirms")
+		},
+		"of a distrusted replica": func(_ *testing.T, e *ensemble) {
+			e.replicas["c"].Distrust("it differs")
+			e.wantNotRepaired(e.withoutIdentity("c"), "only copy")
+		},
+		"for the fourth time": func(_ *testing.T, e *ensemble) {
+			for range 3 {
+				e.wantRepaired(e.withoutIdentity("c"))
+			}
+			e.wantNotRepaired(e.withoutIdentity("c"), "it has done so 3 times")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { refused(t, newRepairable(t)) })
+		})
+	}
+}
+
+func TestNoRepairWithoutDeadServerCleanup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newSlowCluster(t, func(o *cluster.Options) { o.Peers.Autopilot.DeadServerCleanup = false })
+		e.wantNotRepaired(e.withoutIdentity("c"), "dead_server_cleanup is off")
+	})
+}
+
+// b answers and looks healthy, but gets no entries.
+func TestALeaderThatCommitsNothingConfirmsNoRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		var cut atomic.Bool
+		e.start("a", losing(func(_ string, request any) bool {
+			appending, ok := request.(*raft.AppendEntriesRequest)
+			return cut.Load() && ok && len(appending.Entries) > 0
+		}, losesNothing))
+		e.start("b")
+		e.start("c")
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		damaged := e.withoutIdentity("c")
+		cut.Store(true)
+		defer bubble.PassAndSettle(20 * time.Second)
+		defer cut.Store(false)
+		e.wantNotRepaired(damaged, "no leader confirms")
+	})
+}
+
+func TestTheOnlyCopyOfAChangeIsNotSetAside(t *testing.T) {
+	for name, c := range map[string]struct {
+		laterChanges int
+		hasLog       bool
+		reason       string
+	}{
+		"the leader has other entries":                      {60, true, "another entry at index"},
+		"the leader's log is shorter, and this one is gone": {0, false, "the leader's log ends at index"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e := twoHistories(t, false, func(*cluster.Options) {})
+				for i := range c.laterChanges {
+					propose(t, e.replicas["a"], register(200+i))
+				}
+				if !c.hasLog {
+					without("raft.db")(t, e.dirs["c"])
+				}
+				e.wantNotRepaired(e.withoutIdentity("c"), c.reason)
+				e.killAll() // The fence answers from now on, also when a leader could not tell any more.
+				e.wantNotRepaired(e.withoutIdentity("c"), "only copy")
+			})
+		})
+	}
+}
+
+func TestAReplicaThatIsFencedForItsHistoryKeepsRunning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := twoHistories(t, true, func(*cluster.Options) {})
+		c := e.start("c", patient)
+		e.wantOnlyFenced("are lost on the other replicas")
+		must.Succeed(t, os.RemoveAll(e.dirs["c"]))
+		if bubble.PassAndSettle(time.Minute); c.Err() != nil {
+			t.Errorf("it stops with %v", c.Err())
+		}
+	})
+}
+
+func TestALogThatIsOutOfReachCausesNoRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		c, log := e.replicas["c"], filepath.Join(e.dirs["c"], "raft.db")
+		must.Succeed(t, errors.Join(os.Rename(log, log+".moved"), os.Symlink(log, log))) // Each use of the path fails with ELOOP.
+		if bubble.PassAndSettle(time.Minute); c.Err() != nil || !strings.Contains(c.DiskProblem(), "raft.db cannot be reached") {
+			t.Errorf("it stops with %v, and says %q", c.Err(), c.DiskProblem())
+		}
+		e.kill("c")
+		if _, err := e.open("c"); err == nil || cluster.RepairCause(err) != nil {
+			t.Errorf("the start ends with %v", err)
+		}
+	})
+}
+
+func TestASnapshotThatIsOutOfReachIsNotDamaged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		restoreOwnState(t, e.replicas["a"])
+		state := filepath.Join(newestSnapshot(t, e.dirs["a"]), "state.bin")
+		must.Succeed(t, errors.Join(os.Remove(state), os.Symlink(state, state)))
+		if bubble.PassAndSettle(repairTime); newestSnapshot(t, e.dirs["a"]) != filepath.Dir(state) {
+			t.Error("it has replaced the snapshot")
+		}
+		e.kill("a")
+		if _, err := e.open("a"); err == nil || cluster.RepairCause(err) != nil || strings.Contains(err.Error(), "damaged") {
+			t.Errorf("the start ends with %v", err)
+		}
+	})
+}

@@ -109,7 +109,8 @@ func (s *logScrubber) handle(ctx context.Context, damage *raftlog.Damage) {
 	if err := s.takeSnapshot(saving); err != nil && ctx.Err() == nil {
 		s.limitedLogger.Warn("cannot save the state of a damaged log yet", "error", err)
 	}
-	if !sleep.For(ctx, fileCheckPeriod) || s.stopForRepair != nil && s.stopForRepair(ctx, damage.Err) {
+	// The pauses let replicas that have found damage at the same time see each other as unhealthy.
+	if s.stopForRepair != nil && (!sleep.For(ctx, fileCheckPeriod) || s.stopForRepair(ctx, damage.Err) || !sleep.For(ctx, fileCheckPeriod)) {
 		return
 	}
 	// Raft may have met an entry that the damaged structure of the file hides, so read the file first.

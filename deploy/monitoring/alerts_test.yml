@@ -148,6 +148,22 @@ tests:
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-down
       - {alertname: SlimCPMemberUnhealthy, eval_time: 30m}
 
+  # cp-1 repairs itself at minute 10, and the folder is deleted at minute 20.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_cluster_self_repairs{job="slim-cp", instance="cp-1"}', values: 0x9 1x9 0x10}
+    alert_rule_test:
+      - {alertname: SlimCPReplicaRepaired, eval_time: 9m}
+      - alertname: SlimCPReplicaRepaired
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, instance: cp-1}
+            exp_annotations:
+              summary: A replica has repaired its files.
+              description: "Check the disk of cp-1. Its status has the cause."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-has-repaired-itself
+      - {alertname: SlimCPReplicaRepaired, eval_time: 21m}
+
   # A rolling restart from minute 20, and ten elections at minute 50.
   - interval: 1m
     input_series:

@@ -23,7 +23,6 @@ func TestHowToBringBackARemovedReplica(t *testing.T) {
 	})
 	s.bringBack()
 
-	s.shell("cp-3", "rm -r /var/lib/slim-cp.failed")
 	s.shell(workstation, "slim-cp cluster leave --server cp-3.example.org:50051")
 	s.replicas["cp-3"].Wait(t, clusterTime)
 	s.bringBack()

@@ -35,13 +35,15 @@ type slowCase struct {
 	name  string
 	delay time.Duration
 	all   bool // false: only one follower's
+	hangs bool // the leader is not killed, but its syncs stop returning
 }
 
 var slowCases = []slowCase{
-	{"follower-200ms", 200 * time.Millisecond, false},
-	{"follower-400ms", 400 * time.Millisecond, false},
-	{"follower-1s", time.Second, false},
-	{"all-250ms", 250 * time.Millisecond, true},
+	{name: "follower-200ms", delay: 200 * time.Millisecond},
+	{name: "follower-400ms", delay: 400 * time.Millisecond},
+	{name: "follower-1s", delay: time.Second},
+	{name: "all-250ms", delay: 250 * time.Millisecond, all: true},
+	{name: "leader-hangs", hangs: true},
 }
 
 // BenchmarkSlowDisks prints how long after the kill of the leader a change succeeds, if syncs are slow. With
@@ -147,11 +149,15 @@ func (c slowCase) killLeader(b *testing.B, cluster *slowCluster, leader int) (ti
 		return 0, errors.New("the leader has lost its office before the kill")
 	case changes == 0:
 		return 0, errors.New("no change has succeeded before the kill")
-	case cluster.disks[slow].DelayedSyncs() == delayed:
+	case !c.hangs && cluster.disks[slow].DelayedSyncs() == delayed:
 		return 0, errors.New("no sync was delayed before the kill")
 	}
 	killed := time.Now()
-	cluster.process(leader).Signal(b, syscall.SIGKILL)
+	if c.hangs {
+		cluster.disks[leader].SetDelay(slowFailoverTime)
+	} else {
+		cluster.process(leader).Signal(b, syscall.SIGKILL)
+	}
 	first, ok := firstChange(b.Context(), slowFailoverTime, cluster.changers[asked])
 	if !ok {
 		return slowFailoverTime, fmt.Errorf("no change has succeeded within %v of the kill", slowFailoverTime)

@@ -196,18 +196,18 @@ func TestARepairStaysVisibleUntilItsFolderIsDeleted(t *testing.T) {
 		}
 		c := e.start("c")
 		e.waitVoters("a", "b", "c")
-		seen := func() (string, float64) {
-			notes := memberOf(t, e.replicas["a"].Status(t.Context()), c.ReplicaID()).Notes
-			return strings.Join(notes, ""), scrape.Collect(t, c.Collectors()...).Series["slimcp_cluster_self_repairs"]
+		note := func() string {
+			return strings.Join(memberOf(t, e.replicas["a"].Status(t.Context()), c.ReplicaID()).Notes, "")
 		}
-		if note, count := seen(); !strings.Contains(note, filepath.Base(folder)) || !strings.Contains(note, "identity.json is damaged") || count != 1 {
-			t.Errorf("the note is %q, and the metric %v", note, count)
+		if !strings.Contains(note(), filepath.Base(folder)) || !strings.Contains(note(), "identity.json is damaged") {
+			t.Errorf("the note is %q", note())
 		}
+		before := scrape.Collect(t, c.Collectors()...)
 		must.Succeed(t, os.RemoveAll(folder))
-		bubble.PassAndSettle(repairTime)
-		if note, count := seen(); note != "" || count != 0 {
-			t.Errorf("without the folder the note is %q, and the metric %v", note, count)
+		if bubble.PassAndSettle(repairTime); note() != "" {
+			t.Errorf("without the folder the note is %q", note())
 		}
+		scrape.WantFall(t, "slimcp_cluster_self_repairs", before, scrape.Collect(t, c.Collectors()...))
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
-	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
@@ -22,13 +21,13 @@ const scrubPeriod = 20 * time.Second
 // confirms that. Otherwise it deletes the damaged entries, which the snapshot has replaced.
 type logScrubber struct {
 	dir                   *datadir.Dir
-	store                 *fsm.Store
 	logger, limitedLogger hclog.Logger
 	suspected             chan struct{} // signalled when Raft has met a damaged entry
 	found                 chan struct{} // signalled when damage is first found
 
-	// These fields are set before run.
-	logs         raft.LogStore // as the library has it, with its cache
+	// These fields are set before Raft starts, or else before run.
+	raftIndex    *atomic.Uint64 // the last entry that Raft has applied since the last snapshot was restored
+	logs         raft.LogStore  // as the library has it, with its cache
 	takeSnapshot func(context.Context) error
 	// stopForRepair reports whether it has stopped the replica. It is nil for a lone replica.
 	stopForRepair func(ctx context.Context, cause error) bool
@@ -42,10 +41,10 @@ type logScrubber struct {
 // start may fail, so one receiver should save the state.
 func (r *Replica) LogDamaged() <-chan struct{} { return r.scrubber.found }
 
-// canDoWithout is called when Raft cannot read an entry. It reports whether the state has that entry, and
-// the rest of the file still works.
+// canDoWithout is called when Raft cannot read an entry. It reports whether Raft has applied that entry,
+// and the rest of the file still works.
 func (s *logScrubber) canDoWithout(index uint64, cause error) bool {
-	if index > s.store.View().Index() || s.dir.Log.HasFailed() {
+	if index > max(s.raftIndex.Load(), s.dir.InstalledSnapshot().Index) || s.dir.Log.HasFailed() {
 		return false
 	}
 	if s.report(&raftlog.Damage{Err: cause, LastIndex: index}) {
@@ -59,7 +58,7 @@ func (s *logScrubber) report(damage *raftlog.Damage) bool {
 	if !s.damage.CompareAndSwap(nil, damage) {
 		return false
 	}
-	s.logger.Error("this replica's log is damaged: check the disk; the replica goes on, and saves its state", "error", damage.Err)
+	s.logger.Error("this replica's log has a fault: check the disk; the replica goes on, and saves its state", "error", damage.Err)
 	sleep.Wake(s.found)
 	return true
 }
@@ -85,7 +84,9 @@ func (s *logScrubber) run(ctx context.Context) {
 			return
 		}
 		if !s.hasDamage() {
-			s.scrub(ctx)
+			if found, _ := s.scrub(ctx); found != nil {
+				s.report(found)
+			}
 		}
 		if damage := s.damage.Load(); damage != nil {
 			s.handle(ctx, damage)
@@ -93,42 +94,46 @@ func (s *logScrubber) run(ctx context.Context) {
 	}
 }
 
-func (s *logScrubber) scrub(ctx context.Context) {
-	found, err := s.dir.Log.Scrub(ctx)
-	if found != nil {
-		s.report(found)
-	} else if err != nil && ctx.Err() == nil && s.dir.Log.Gone() == nil { // fileKeeper reports a file that is gone.
-		s.limitedLogger.Warn("cannot read the log again: check the disk", "error", err)
-	}
+// scrub reads the log once, and returns its damage or nil. ok is false if the file is gone or has failed,
+// which fileKeeper reports, or if the context has ended.
+func (s *logScrubber) scrub(ctx context.Context) (found *raftlog.Damage, ok bool) {
+	found, err := s.dir.Log.Scrub(ctx, func() uint64 { return s.dir.NewestSnapshot().Index })
+	return found, err == nil
 }
 
 // handle makes one attempt to get rid of damage.
 func (s *logScrubber) handle(ctx context.Context, damage *raftlog.Damage) {
 	saving, cancel := context.WithTimeout(ctx, logSnapshotTimeout)
 	defer cancel()
-	if err := s.takeSnapshot(saving); err != nil && ctx.Err() == nil {
+	// After a bad page Raft returns an error although it has the snapshot, since it cannot shorten the log.
+	applied := s.raftIndex.Load()
+	if err := s.takeSnapshot(saving); err != nil && ctx.Err() == nil && s.dir.NewestSnapshot().Index < applied {
 		s.limitedLogger.Warn("cannot save the state of a damaged log yet", "error", err)
 	}
-	// The pauses let replicas that have found damage at the same time see each other as unhealthy.
-	if s.stopForRepair != nil && (!sleep.For(ctx, fileCheckPeriod) || s.stopForRepair(ctx, damage.Err) || !sleep.For(ctx, fileCheckPeriod)) {
+	if s.stopForRepair != nil && raftlog.DamageIn(damage.Err) != nil { // An error of the disk causes no repair.
+		// The pauses let replicas that have found damage at the same time see each other as unhealthy.
+		if !sleep.For(ctx, fileCheckPeriod) || s.stopForRepair(ctx, damage.Err) || !sleep.For(ctx, fileCheckPeriod) {
+			return
+		}
+	}
+	s.mend(ctx, damage)
+}
+
+// mend reads the log again, since Raft meets only one entry, and deletes the entries that are damaged. The
+// snapshot's compaction may have done that already, or a disk that gave errors may answer again.
+func (s *logScrubber) mend(ctx context.Context, damage *raftlog.Damage) {
+	found, ok := s.scrub(ctx)
+	if !ok {
 		return
 	}
-	// Raft may have met an entry that the damaged structure of the file hides, so read the file first.
-	found, err := s.dir.Log.Scrub(ctx)
-	if err == nil && found != nil && found.LastIndex == 0 {
+	if found != nil && (found.LastIndex == 0 || !s.deleteUpTo(found.LastIndex)) {
 		s.damage.Store(found)
 		return
 	}
-	last := damage.LastIndex
-	if found != nil {
-		last = max(last, found.LastIndex)
-	}
-	if err == nil && s.deleteUpTo(last) {
-		s.lastMended.Store(damage)
-		s.mendedCount.Add(1)
-		s.damage.Store(nil)
-		s.logger.Warn("a snapshot has replaced the damaged part of the log", "up_to_index", last)
-	}
+	s.lastMended.Store(damage)
+	s.mendedCount.Add(1)
+	s.damage.Store(nil)
+	s.logger.Warn("the log is sound again, and a snapshot has what it lost")
 }
 
 // deleteUpTo deletes the entries up to an index, if a sound snapshot has them, and reports whether it did.

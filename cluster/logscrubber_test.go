@@ -6,12 +6,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -133,5 +135,53 @@ func TestASurvivorShowsWhatItHadApplied(t *testing.T) {
 		if a, b := e.replicas["a"].View().Snapshot().ContentHash(), b.View().Snapshot().ContentHash(); a != b {
 			t.Error("the states differ")
 		}
+	})
+}
+
+// Two voters, as in the middle of another repair, are no majority without one of them.
+func TestARottenVoterStaysWhileTheMajorityNeedsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRotting(t)
+		must.Succeed(t, e.replicas["a"].Remove(t.Context(), "c"))
+		b := e.replicas["b"]
+		rotEntry(t, e.dirs["b"])
+		if eventually(t, "b mends its log", func() bool { return hasMended(b) || b.Err() != nil }); b.Err() != nil {
+			t.Errorf("it stops with %v", b.Err())
+		}
+	})
+}
+
+func TestABadPageStopsNoReplicaThatIsNeeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRotting(t)
+		for i := range 200 { // The first page of entries is not written again.
+			e.waitApplied(propose(t, e.replicas["a"], register(10+i)).Index)
+		}
+		for _, name := range []string{"b", "c"} {
+			content, size := must.Value(os.ReadFile(filepath.Join(e.dirs[name], "raft.db"))), os.Getpagesize()
+			for page := range slices.Chunk(content, size) {
+				if bytes.Contains(page, []byte("n4711")) {
+					overwriteInLog(t, e.dirs[name], page, make([]byte, size))
+				}
+			}
+		}
+		bubble.PassAndSettle(2 * time.Minute)
+		propose(t, e.replicas["b"], register(3))
+		if status := e.replicas["a"].Status(t.Context()); status.FailureTolerance != 0 || e.replicas["b"].Err() != nil || e.replicas["c"].Err() != nil {
+			t.Errorf("the status is %+v", status)
+		}
+	})
+}
+
+// The state has the entry from the start, but Raft has yet to apply it, and would panic without it.
+func TestAnEntryThatRotsBeforeRaftHasAppliedItStopsTheReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRotting(t)
+		e.killAll()
+		e.start("c", patient)
+		rotEntry(t, e.dirs["c"])
+		e.start("a")
+		e.start("b")
+		e.wantRepaired(e.awaitStop("c"))
 	})
 }

@@ -14,6 +14,9 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
+// repairPrefix begins the failure of a member whose repair is confirmed.
+const repairPrefix = "it sets its files aside and joins again: "
+
 // errNotYet means that a leader cannot confirm a repair now, but may later.
 var errNotYet = errors.New("not yet")
 
@@ -48,7 +51,7 @@ func (m *membership) confirmRepair(ctx context.Context, request *slimcppb.Confir
 	if err != nil {
 		return "", err
 	}
-	if err := m.poller.checkQuorumWithout(ctx, old); err != nil {
+	if err := m.poller.checkMajorityWithout(ctx, old.ReplicaID); err != nil {
 		return "", fmt.Errorf("%w%.0w", err, errNotYet)
 	}
 	// Compare first, since the barrier lengthens the log. But only the barrier shows that this replica still leads.
@@ -105,11 +108,14 @@ func (m *membership) memberToRepair(ctx context.Context, request *slimcppb.Confi
 
 // recordRepair puts a repair and its cause into the events and the audit history, which outlast the bad disk.
 func (m *membership) recordRepair(ctx context.Context, old Member, cause string) {
+	if record, ok := m.store.View().Replica(old.ReplicaID); ok && strings.HasPrefix(record.Failure, repairPrefix) {
+		return // It asks again, as when its disk is full.
+	}
 	m.logger.Warn("confirmed that a replica may set its files aside and join again", "replica", old.ReplicaID, "cause", cause)
 	err := m.leader.proposeInCurrentTerm(ctx, &slimcppb.Command{
 		Caller: &slimcppb.Caller{Identity: old.ReplicaID, Proof: "replica", Address: old.Address, Action: "repair replica", Subject: "replica=" + old.ReplicaID},
 		Payload: &slimcppb.Command_MarkReplica{MarkReplica: &slimcppb.MarkReplica{
-			ReplicaId: old.ReplicaID, Failure: "it sets its files aside and joins again: " + cause,
+			ReplicaId: old.ReplicaID, Failure: repairPrefix + cause,
 		}},
 	})
 	if err != nil {

@@ -65,7 +65,7 @@ func TestALeaderRefusesARepair(t *testing.T) {
 		},
 		"while another voter is unhealthy": func(_ *testing.T, e *ensemble) {
 			e.replicas["b"].SetDraining()
-			e.wantNotRepaired(e.withoutIdentity("c"), "only 1 of 2 voters are healthy")
+			e.wantNotRepaired(e.withoutIdentity("c"), "only 1 of 3 voters are healthy")
 		},
 		"without a quorum": func(_ *testing.T, e *ensemble) {
 			e.kill("b")

@@ -70,8 +70,8 @@ func (w *repairWatch) ask(ctx context.Context, witness *slimcppb.Witness) (*slim
 	if err := w.dir.CheckMayRepair(); err != nil {
 		return nil, err
 	}
-	if own, _ := w.raft.member(w.raft.ownID); w.leader.checkLeading() == nil { // It needs another leader to ask.
-		if err := w.poller.checkQuorumWithout(ctx, own); err != nil {
+	if w.leader.checkLeading() == nil { // It needs another leader to ask.
+		if err := w.poller.checkMajorityWithout(ctx, w.raft.ownID); err != nil {
 			return nil, err
 		}
 		if err := w.stepDown(ctx); err != nil {

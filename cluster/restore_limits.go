@@ -97,6 +97,9 @@ func (c *byteCounter) Write(p []byte) (int, error) {
 // must, or nil when the context ends.
 func (r *Replica) awaitHopelessRestore(ctx context.Context, size int64) error {
 	limit := minInstallTime + time.Duration(size/installBytesPerSecond)*time.Second
+	if r.followers != nil {
+		r.followers.ForgetFailedInstalls()
+	}
 	// Count the seconds instead of reading the clock, so that a pause of the process ends no restore.
 	for waited := time.Second; sleep.For(ctx, time.Second); waited += time.Second {
 		voters := r.raft.voters()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
@@ -45,7 +46,8 @@ type stateMachine struct {
 	leaderTerm uint64
 	// stateIndex is the last entry that was applied since the last snapshot was restored, and raftIndex
 	// the last that Raft has handed over. Raft is behind after replayCommitted.
-	stateIndex, raftIndex uint64
+	stateIndex uint64
+	raftIndex  atomic.Uint64
 	// stopErr is set once an entry could not be applied. Nothing is applied and
 	// no snapshot is taken after it: the state would diverge from the log.
 	stopErr error
@@ -61,7 +63,7 @@ func (m *stateMachine) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Lo
 func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.raftIndex = logs[len(logs)-1].Index
+	m.raftIndex.Store(logs[len(logs)-1].Index)
 	return m.apply(logs)
 }
 
@@ -147,7 +149,7 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.stopErr != nil {
 		return nil, m.stopErr
 	}
-	if m.raftIndex < m.stateIndex { // Raft would give the snapshot its own, lower index.
+	if m.raftIndex.Load() < m.stateIndex { // Raft would give the snapshot its own, lower index.
 		return nil, raft.ErrNothingNewToSnapshot
 	}
 	if m.restorePending != nil && m.restorePending() { // A snapshot would delete what undoes the restore.
@@ -173,7 +175,8 @@ func (m *stateMachine) Restore(snapshot io.ReadCloser) error {
 		}
 		return err
 	}
-	m.stateIndex, m.raftIndex = 0, 0
+	m.stateIndex = 0
+	m.raftIndex.Store(0)
 	if m.onRestored != nil {
 		if err := m.onRestored(); err != nil {
 			m.stop(err)

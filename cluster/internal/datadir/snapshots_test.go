@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
@@ -125,4 +126,17 @@ func TestASnapshotWithoutAValidStateIsDeletedOnlyIfItIsNew(t *testing.T) {
 			t.Errorf("new: %t; Raft sees %v, the folder stays: %t, the newest is %v", isNew, listed(t, dir), stays, dir.NewestSnapshot())
 		}
 	}
+}
+
+// The library names a snapshot by its position and its millisecond.
+func TestASnapshotWhoseNameIsTakenLeavesTheOtherAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := withSnapshots(t, 4)
+		if writeSnapshot(dir.Snapshots, Position{Index: 4, Term: 1}, "state") == nil {
+			t.Fatal("the second snapshot has a name of its own")
+		}
+		_, state, err := dir.Snapshots.Open(listed(t, dir)[0])
+		must.Succeed(t, err)
+		must.Succeed(t, state.Close())
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"runtime/debug"
 	"sync"
@@ -33,7 +34,10 @@ type logFile struct {
 
 	gone, failure atomic.Pointer[error]
 	panicked      atomic.Bool
+	hasBadPage    atomic.Bool // a read has met a page that a write must not touch
 }
+
+var errBadPage = errors.New("the log has a page that cannot be read")
 
 // openLogFile opens a log file that exists.
 func openLogFile(path string, readOnly bool) (*logFile, error) {
@@ -78,19 +82,35 @@ func (f *logFile) fail(err error) error {
 }
 
 // call runs a call of bbolt, unless the file has failed. bbolt panics on a damaged page, and a read
-// beyond the end of a truncated file is a memory fault. Both become the file's failure.
-func (f *logFile) call(call func() error) (err error) {
+// beyond the end of a truncated file is a memory fault. Both become the file's failure, unless canGoOn.
+func (f *logFile) call(call func() error, canGoOn func(reason any) bool) (err error) {
 	if err := loadError(&f.failure); err != nil {
 		return err
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
-		if reason := recover(); reason != nil {
-			f.panicked.Store(true)
-			err = f.fail(damagedFileError(f.path, reason))
+		reason := recover()
+		if reason == nil {
+			return
 		}
+		if err = damagedFileError(f.path, reason); canGoOn(reason) {
+			f.hasBadPage.Store(true)
+			return
+		}
+		f.panicked.Store(true)
+		err = f.fail(err)
 	}()
 	return call()
+}
+
+// read runs a call that changes nothing. The file goes on working after a bad page below its meta pages,
+// since bbolt holds no lock then.
+func (f *logFile) read(call func() error) error {
+	return f.call(call, func(reason any) bool {
+		_, isFault := reason.(interface{ Addr() uintptr })
+		_, err := (&fileCheck{file: f.file, fileBytes: math.MaxUint64}).readNewestMeta()
+		return !isFault && err == nil
+	})
 }
 
 // write checks the file, and runs a commit of bbolt.
@@ -106,7 +126,7 @@ func (f *logFile) write(commit func() error) error {
 	if err := f.checkLocked(); err != nil {
 		return err
 	}
-	commitErr := f.call(commit)
+	commitErr := f.call(commit, func(any) bool { return false })
 	meta, err := readMetaPages(f.file)
 	switch {
 	case err != nil:
@@ -177,17 +197,17 @@ func (f *logFile) markGone(err error) error {
 // The methods below implement raft.LogStore and raft.StableStore.
 
 func (f *logFile) FirstIndex() (index uint64, err error) {
-	err = f.call(func() (err error) { index, err = f.bolt.FirstIndex(); return err })
+	err = f.read(func() (err error) { index, err = f.bolt.FirstIndex(); return err })
 	return index, err
 }
 
 func (f *logFile) LastIndex() (index uint64, err error) {
-	err = f.call(func() (err error) { index, err = f.bolt.LastIndex(); return err })
+	err = f.read(func() (err error) { index, err = f.bolt.LastIndex(); return err })
 	return index, err
 }
 
 func (f *logFile) GetLog(index uint64, log *raft.Log) error {
-	return f.call(func() error { return f.bolt.GetLog(index, log) })
+	return f.read(func() error { return f.bolt.GetLog(index, log) })
 }
 
 func (f *logFile) StoreLog(log *raft.Log) error { return f.StoreLogs([]*raft.Log{log}) }
@@ -196,17 +216,23 @@ func (f *logFile) StoreLogs(logs []*raft.Log) error {
 	return f.write(func() error { return f.bolt.StoreLogs(logs) })
 }
 
+// DeleteRange does not compact a log with a bad page, since the file would fail at that page.
 func (f *logFile) DeleteRange(first, last uint64) error {
+	if f.hasBadPage.Load() {
+		if end, err := f.LastIndex(); err != nil || last < end {
+			return errBadPage
+		}
+	}
 	return f.write(func() error { return f.bolt.DeleteRange(first, last) })
 }
 
 func (f *logFile) Get(key []byte) (value []byte, err error) {
-	err = f.call(func() (err error) { value, err = f.bolt.Get(key); return err })
+	err = f.read(func() (err error) { value, err = f.bolt.Get(key); return err })
 	return value, err
 }
 
 func (f *logFile) GetUint64(key []byte) (value uint64, err error) {
-	err = f.call(func() (err error) { value, err = f.bolt.GetUint64(key); return err })
+	err = f.read(func() (err error) { value, err = f.bolt.GetUint64(key); return err })
 	return value, err
 }
 

@@ -19,31 +19,33 @@ const (
 	// scrubBurstBytes is how much is read without a pause.
 	scrubBurstBytes = 1 << 20
 	// minScrubRate is how many bytes are read in a second, unless that would take over maxScrubTime.
+	// Damage just behind the part that is being read is found at the end of the next round, within the hour.
 	minScrubRate = 64 << 10
-	maxScrubTime = 45 * time.Minute
+	maxScrubTime = 25 * time.Minute
 )
 
 // Damage is what a running replica has found wrong with its log, which it can still write.
 type Damage struct {
 	Err error
-	// LastIndex is the last damaged entry. It is 0 if the file's own structure is damaged, so that no
-	// deletion of entries can mend it.
+	// LastIndex is the last damaged entry. It is 0 for a page that is damaged or cannot be read,
+	// which no deletion of entries can mend.
 	LastIndex uint64
 }
 
 // errSliceRead ends the walk of a slice.
 var errSliceRead = errors.New("the slice is read")
 
-// Scrub reads the whole log at a bounded rate, and returns its damage, or nil. The error means that the
-// log could not be read. Scrub does not use bbolt, which panics on a bad page.
-func (s *Store) Scrub(ctx context.Context) (*Damage, error) {
+// Scrub reads the whole log at a bounded rate, and returns its damage, or nil. No entry may be missing
+// after the index that snapshotIndex returns. The error means that the file is gone or has failed. Scrub
+// does not use bbolt, which panics on a bad page.
+func (s *Store) Scrub(ctx context.Context, snapshotIndex func() uint64) (*Damage, error) {
 	if s.file == nil {
 		return nil, nil
 	}
 	dropCachedPages(s.file.file)
 	pace := rate.NewLimiter(rate.Limit(max(minScrubRate, float64(s.Size.Bytes())/maxScrubTime.Seconds())), scrubBurstBytes)
 	end := s.Size.lastIndex() // Later entries wait for the next round, since they may come faster than they are read.
-	scrub := scrubber{path: s.file.path}
+	scrub := scrubber{path: s.file.path, snapshotIndex: snapshotIndex}
 	var err error
 	for err == nil && !scrub.isDone && scrub.next <= end {
 		err = s.file.whileUnchanged(scrub.readSlice)
@@ -51,16 +53,20 @@ func (s *Store) Scrub(ctx context.Context) (*Damage, error) {
 			err = pace.WaitN(ctx, min(left, scrubBurstBytes))
 		}
 	}
+	if err == nil {
+		s.file.hasBadPage.Store(scrub.found != nil && scrub.found.LastIndex == 0)
+	}
 	return scrub.found, err
 }
 
 // scrubber is the progress of one reading of the log.
 type scrubber struct {
-	path       string
-	next       uint64 // the index at which the next slice begins
-	sliceBytes int    // of the last slice
-	isDone     bool
-	found      *Damage
+	path          string
+	snapshotIndex func() uint64
+	next          uint64 // the index at which the next slice begins
+	sliceBytes    int    // of the last slice
+	isDone        bool
+	found         *Damage
 }
 
 func (s *scrubber) readSlice(file *os.File, fileBytes int64) error {
@@ -69,8 +75,6 @@ func (s *scrubber) readSlice(file *os.File, fileBytes int64) error {
 	switch err := check.run(); {
 	case errors.Is(err, errSliceRead):
 		return nil
-	case IsOutOfReach(err):
-		return damagedFileError(s.path, err)
 	case err != nil:
 		s.found = &Damage{Err: damagedFileError(s.path, err)}
 	}
@@ -81,6 +85,9 @@ func (s *scrubber) readSlice(file *os.File, fileBytes int64) error {
 func (s *scrubber) readEntry(index uint64, encoded []byte) error {
 	if s.sliceBytes >= scrubSliceBytes {
 		return errSliceRead
+	}
+	if index > s.next && index-1 > s.snapshotIndex() {
+		s.found = &Damage{Err: damagedFileError(s.path, fmt.Sprintf("log entry %d is missing", index-1)), LastIndex: index - 1}
 	}
 	var entry raft.Log
 	if codec.NewDecoderBytes(encoded, &codec.MsgpackHandle{}).Decode(&entry) != nil || verifyEntry(index, &entry) != nil {

@@ -29,6 +29,8 @@ func filledStore(t *testing.T) (*Store, string) {
 	return store, path
 }
 
+func noSnapshot() uint64 { return 0 }
+
 // flip changes a byte of a file. at gets the position of a text, and returns that of the byte.
 func flip(t *testing.T, path, text string, at func(int) int) {
 	t.Helper()
@@ -43,12 +45,12 @@ func TestScrubFindsTheLastDamagedEntryAtItsPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, path := filledStore(t)
 		began := time.Now()
-		if found, err := store.Scrub(t.Context()); found != nil || err != nil || time.Since(began) < 30*time.Second || time.Since(began) > 40*time.Second {
+		if found, err := store.Scrub(t.Context(), noSnapshot); found != nil || err != nil || time.Since(began) < 30*time.Second || time.Since(began) > 40*time.Second {
 			t.Errorf("a sound log: %v, %v, after %s", found, err, time.Since(began))
 		}
 		for _, index := range []uint64{1, 1500, 3000} {
 			flip(t, path, fmt.Sprintf("entry-%04d", index), func(at int) int { return at })
-			if found, err := store.Scrub(t.Context()); err != nil || found == nil || found.LastIndex != index || DamageIn(found.Err) == nil {
+			if found, err := store.Scrub(t.Context(), noSnapshot); err != nil || found == nil || found.LastIndex != index || DamageIn(found.Err) == nil {
 				t.Errorf("entry %d: %v, %v", index, found, err)
 			}
 		}
@@ -59,10 +61,16 @@ func TestScrubFindsABadPageAndLeavesTheLogWorking(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, path := filledStore(t)
 		flip(t, path, "entry-1500", func(at int) int { return at - at%os.Getpagesize() })
-		if found, err := store.Scrub(t.Context()); err != nil || found == nil || found.LastIndex != 0 {
+		if found, err := store.Scrub(t.Context(), noSnapshot); err != nil || found == nil || found.LastIndex != 0 {
 			t.Errorf("%v, %v", found, err)
 		}
-		must.Succeed(t, store.Logs.StoreLog(&raft.Log{Index: 3001}))
+		if err := store.Logs.GetLog(1500, &raft.Log{}); DamageIn(err) == nil {
+			t.Errorf("a read of that page ends with %v", err)
+		}
+		if err := store.Logs.DeleteRange(1, 2000); !errors.Is(err, errBadPage) {
+			t.Errorf("a compaction ends with %v", err)
+		}
+		must.Succeed(t, errors.Join(store.Logs.StoreLog(&raft.Log{Index: 3001}), store.Logs.DeleteRange(3001, 3001)))
 	})
 }
 
@@ -70,6 +78,7 @@ func TestScrubTakesNoWriteForDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, _ := filledStore(t)
 		var writing sync.WaitGroup
+		compacted := func() uint64 { return 2400 }
 		defer writing.Wait()
 		writing.Go(func() {
 			for index := uint64(1); index < 60; index++ {
@@ -79,8 +88,21 @@ func TestScrubTakesNoWriteForDamage(t *testing.T) {
 				}
 			}
 		})
-		if found, err := store.Scrub(t.Context()); found != nil || err != nil {
+		if found, err := store.Scrub(t.Context(), compacted); found != nil || err != nil {
 			t.Errorf("%v, %v", found, err)
+		}
+	})
+}
+
+func TestScrubMissesAnEntryUnlessASnapshotHasIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, _ := filledStore(t)
+		must.Succeed(t, store.Logs.DeleteRange(70, 70))
+		for snapshot, missed := range map[uint64]bool{69: true, 70: false} {
+			found, err := store.Scrub(t.Context(), func() uint64 { return snapshot })
+			if err != nil || (found != nil) != missed || missed && found.LastIndex != 70 {
+				t.Errorf("with a snapshot at %d: %v, %v", snapshot, found, err)
+			}
 		}
 	})
 }

@@ -99,11 +99,12 @@ func (w *WriteTimes) Latest() time.Duration {
 	return max(w.durations[0], w.underWay.read())
 }
 
-// Hangs reports whether the write under way has taken minHungWrite, and twice as long as the latest ones.
+// Hangs reports whether the write under way has taken minHungWrite, and three times as long as the latest
+// ones. Twice would not do, since a write may have to wait for a compaction.
 func (w *WriteTimes) Hangs() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.underWay != nil && w.underWay.read() >= max(minHungWrite, 2*slices.Max(w.durations[:]))
+	return w.underWay != nil && w.underWay.read() >= max(minHungWrite, 3*slices.Max(w.durations[:]))
 }
 
 // SlowFor returns for how long all writes have been slow, or 0 unless the disk counts as slow.

@@ -41,7 +41,7 @@ func TestWriteTimesIncludeTheWriteUnderWay(t *testing.T) {
 }
 
 func TestWhenAWriteHangs(t *testing.T) {
-	for before, from := range map[time.Duration]time.Duration{time.Millisecond: 5 * time.Second, 4 * time.Second: 8 * time.Second} {
+	for before, from := range map[time.Duration]time.Duration{time.Millisecond: 5 * time.Second, 3 * time.Second: 9 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			var times WriteTimes
 			take(&times, before)

@@ -86,6 +86,13 @@ func (f *Followers) installSnapshot(id raft.ServerID, isNeeded func() bool, send
 	return err
 }
 
+// ForgetFailedInstalls begins the count of failed installations anew.
+func (f *Followers) ForgetFailedInstalls() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	clear(f.failedInstalls)
+}
+
 // FailedInstalls returns how many snapshots a follower has failed to take in a row.
 func (f *Followers) FailedInstalls(id string) int {
 	f.mu.Lock()

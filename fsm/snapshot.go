@@ -229,7 +229,7 @@ func readSnapshot(r io.Reader, knownSchema uint32, external bool) (*Snapshot, er
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	if newer {
-		return nil, fmt.Errorf("%w: %w", ErrSnapshot, &newerSnapshotError{schemaError("it", header.GetSchema(), knownSchema), SnapshotInfo{
+		return nil, fmt.Errorf("%w: %w", ErrSnapshot, newerSnapshotError{schemaError("it", header.GetSchema(), knownSchema), SnapshotInfo{
 			ClusterID: header.GetClusterId(), Generation: header.GetGeneration(), Index: header.GetIndex(), Term: header.GetTerm(), Schema: header.GetSchema(),
 		}})
 	}
@@ -246,7 +246,7 @@ type newerSnapshotError struct {
 	info SnapshotInfo
 }
 
-func (e *newerSnapshotError) Unwrap() error { return e.error }
+func (e newerSnapshotError) Unwrap() error { return e.error }
 
 type frameReader struct {
 	r        io.Reader

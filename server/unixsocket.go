@@ -29,7 +29,7 @@ func listenUnix(path string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := os.Chmod(path, socketMode); err != nil {
+	if err := os.Chmod(path, socketMode); err != nil { //nolint:gosec // The group may administer the replica.
 		return nil, errors.Join(err, port.Close())
 	}
 	port.SetUnlinkOnClose(false)

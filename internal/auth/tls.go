@@ -73,7 +73,7 @@ func (d *skippedPEM) peerTLS(key string, settings config.ServerTLS, names []stri
 			return nil, nil, err
 		}
 		server.VerifyConnection = trusted.Verify(replicaIDMatcher(names))
-		client.InsecureSkipVerify, client.VerifyConnection = true, server.VerifyConnection // VerifyConnection also checks the chain
+		client.InsecureSkipVerify, client.VerifyConnection = true, server.VerifyConnection //nolint:gosec // VerifyConnection also checks the chain.
 	}
 	return server, client, nil
 }

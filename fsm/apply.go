@@ -152,6 +152,7 @@ func (a *applier) applyLeaderStarted(command *slimcppb.LeaderStarted) Result {
 	}
 	replica, boot := command.GetReplicaId(), command.GetBootId()
 	a.meta.LeaderTerm, a.meta.LeaderReplica, a.meta.LeaderBoot = command.GetTerm(), replica, boot
+	a.lineage = a.extendedLineage(a.commandTime())
 	a.endReplicaSessions(replica, slimcppb.LossReason_LOSS_REASON_ENDED, func(other string) bool { return other != boot })
 	a.expelEvictedNodes()
 	return Result{}

@@ -5,7 +5,7 @@ import (
 	"io"
 	"iter"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // HashVersion is the version of the hash that Hash computes. It must change when the hash covers other
@@ -52,6 +52,26 @@ func (s *Snapshot) ContentHash() [sha256.Size]byte {
 	return s.hash(&slimcppb.SnapshotHeader{
 		Schema: s.tables.meta.ActiveSchema, ClusterId: s.tables.meta.ClusterID, Generation: s.tables.meta.Generation,
 	}, content)
+}
+
+// SettingsHash is a hash of what operators have set: the fleet configuration, the topology, the secrets
+// and the evictions. Nodes and names do not change it.
+type SettingsHash [sha256.Size]byte
+
+// SettingsHash reads all settings, so it is not for Apply.
+func (t *tables) SettingsHash() SettingsHash {
+	out := &frameWriter{w: io.Discard, checksum: sha256.New()}
+	out.writeFrame(t.fleet)
+	for segment := range scan(t.segments) {
+		out.writeFrame(segment.proto())
+	}
+	for secret := range scan(t.secrets) {
+		out.writeFrame(secret.record())
+	}
+	for eviction := range scan(t.evictions) {
+		out.writeFrame(eviction.proto())
+	}
+	return SettingsHash(out.checksum.Sum(nil))
 }
 
 func (s *Snapshot) hash(header *slimcppb.SnapshotHeader, records iter.Seq[*slimcppb.SnapshotRecord]) [sha256.Size]byte {

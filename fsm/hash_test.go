@@ -299,6 +299,13 @@ func TestEveryFieldIsHashed(t *testing.T) {
 				return state
 			})
 		},
+		"lineage": func() {
+			expectHashed(t, "lineage", func(leadership *slimcppb.Leadership) tables {
+				state := newTables()
+				state.lineage = Lineage{leadership}
+				return state
+			})
+		},
 		"requestOrder": func() {
 			expectHashed(t, "requests", func(record *request) tables {
 				state := newTables()

@@ -246,6 +246,7 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 	}
 	hadFlowSchema, hadWitnessSchema, hadGuardSchema, hadTransitSchema := a.hasFlowSchema(), a.hasWitnessSchema(), a.hasGuardSchema(), a.hasTransitSchema()
 	a.meta.ActiveSchema = schema
+	a.lineage = a.extendedLineage(a.commandTime())
 	if a.hasFlowSchema() != hadFlowSchema {
 		a.graph = a.buildGraph(a.presentGroups())
 		a.invalidatePaths()

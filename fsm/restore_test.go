@@ -105,7 +105,7 @@ func TestARestoredClusterIsThePresentOneWithTheOldFleet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "what was written", inspected, info)
+	equal(t, "what was written", fmt.Sprint(inspected), fmt.Sprint(info))
 	equal(t, "generation", info.Generation, present.Generation()+1)
 	equal(t, "index", info.Index, newest)
 	equal(t, "cluster id", info.ClusterID, "test-cluster")
@@ -326,9 +326,9 @@ func TestRandomRestores(t *testing.T) {
 					t.Fatalf("node %s has a session", node.ID)
 				}
 			}
-			f.expectLinks(t, old)
+			f.expectLinks(t, old, present)
 			f.resume(t, present)
-			f.expectLinks(t, old)
+			f.expectLinks(t, old, present)
 			stale := f.draw(t)
 			stale.Generation, stale.Schema = present.Generation(), 0 // The schema would be checked first.
 			if result := f.apply(stale)[0]; !errors.Is(result.Err, ErrStaleGeneration) {
@@ -353,11 +353,16 @@ func (f *fleet) expectChecked(t *rapid.T) {
 	}
 }
 
-// expectLinks checks that every live link of a view is still there.
-func (f *fleet) expectLinks(t *rapid.T, old *View) {
+// expectLinks checks that every live link of a snapshot is there, or else the link that worked between
+// its groups before the restore.
+func (f *fleet) expectLinks(t *rapid.T, old, replaced *View) {
 	t.Helper()
 	for link := range old.Links() {
-		if now, ok := f.view().Link(link.ID); link.Live() && (!ok || !now.Live()) {
+		now, ok := f.view().Link(link.ID)
+		if working, worked := replaced.LinkBetween(link.SourceGroup, link.DestGroup); !ok && worked && working.Status == LinkApplied {
+			now, ok = f.view().Link(working.ID)
+		}
+		if link.Live() && (!ok || !now.Live()) {
 			t.Fatalf("link %s between %s and %s is gone", link.ID, link.SourceGroup, link.DestGroup)
 		}
 	}

@@ -13,6 +13,9 @@ func (t *tables) HasOldSchema() bool {
 	return t.meta.ClusterID != "" && t.meta.ActiveSchema < OldestServedSchema
 }
 
+// lineageSchema is the first schema in which the state has a lineage.
+const lineageSchema = 12
+
 // lastCredentialSchema is the first schema in which a node without a session keeps the credential of its
 // last one.
 const lastCredentialSchema = 12

@@ -89,8 +89,8 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 			LeaderTerm:     t.meta.LeaderTerm, LeaderReplica: t.meta.LeaderReplica, LeaderBoot: t.meta.LeaderBoot,
 			TreesRevision: t.meta.TreesRevision, FleetRevision: t.meta.FleetRevision, MembershipKeys: t.membershipKeys,
 			TreesChangedUnixNanos: timeToProto(t.meta.TreesChangedAt),
-			ForeignIndex:          t.meta.ForeignIndex,
-			ImportedDatabase:      t.meta.ImportedDatabase, Lockouts: t.lockouts, Invitations: t.invitations, NameLimit: t.nameLimit,
+			ForeignIndex:          t.meta.ForeignIndex, Lineage: t.lineage,
+			ImportedDatabase: t.meta.ImportedDatabase, Lockouts: t.lockouts, Invitations: t.invitations, NameLimit: t.nameLimit,
 		}
 		var described *service // a service is written once, with its first instance
 		_ = yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_State{State: state}}) &&
@@ -208,9 +208,8 @@ func ReadSnapshot(r io.Reader) (*Snapshot, error) { return readSnapshot(r, Schem
 // readSnapshot reads and validates a snapshot. The fleet configuration is validated only if the
 // snapshot is external: one that the replicas have already agreed on is active, whatever it contains.
 func readSnapshot(r io.Reader, knownSchema uint32, external bool) (*Snapshot, error) {
-	in := &frameReader{r: bufio.NewReaderSize(r, snapshotBufferBytes), checksum: sha256.New()}
-	magic := make([]byte, len(snapshotMagic))
-	if err := in.readRaw(magic); err != nil || string(magic) != snapshotMagic {
+	in, ok := readMagic(r)
+	if !ok {
 		return nil, fmt.Errorf("%w: not a slim-cp snapshot (bad header)", ErrSnapshot)
 	}
 	header := &slimcppb.SnapshotHeader{}
@@ -253,6 +252,29 @@ type frameReader struct {
 	checksum hash.Hash
 }
 
+// readMagic returns a reader of the frames, and whether the input begins as a snapshot does.
+func readMagic(r io.Reader) (_ *frameReader, ok bool) {
+	in := &frameReader{r: bufio.NewReaderSize(r, snapshotBufferBytes), checksum: sha256.New()}
+	magic := make([]byte, len(snapshotMagic))
+	return in, in.readRaw(magic) == nil && string(magic) == snapshotMagic
+}
+
+// SkimSnapshot reads for as long as the input has the frames of a snapshot, and keeps nothing. What it has
+// read is enough for InspectSnapshot to accept the input, or to say what is wrong.
+func SkimSnapshot(r io.Reader) {
+	in, more := readMagic(r)
+	for more {
+		data, err := in.readFrameBytes()
+		if err != nil {
+			return
+		}
+		if more = data != nil; !more {
+			_, _ = in.readFrameBytes() // the trailer
+			_, _ = io.CopyN(io.Discard, in.r, 1)
+		}
+	}
+}
+
 func (f *frameReader) readRaw(data []byte) error {
 	if _, err := io.ReadFull(f.r, data); err != nil {
 		return fmt.Errorf("it ends too early: %w", err)
@@ -263,32 +285,41 @@ func (f *frameReader) readRaw(data []byte) error {
 
 // readFrame reads one message. It returns false at the frame of length zero that ends the records.
 func (f *frameReader) readFrame(message proto.Message) (bool, error) {
+	data, err := f.readFrameBytes()
+	if data == nil {
+		return false, err
+	}
+	return true, proto.Unmarshal(data, message)
+}
+
+// readFrameBytes returns the checked content of a frame, or nil for the frame of length zero.
+func (f *frameReader) readFrameBytes() ([]byte, error) {
 	var length, checksum [4]byte
 	if err := f.readRaw(length[:]); err != nil {
-		return false, err
+		return nil, err
 	}
 	size := binary.LittleEndian.Uint32(length[:])
 	if size == 0 {
-		return false, nil
+		return nil, nil
 	}
 	if size > maxFrameBytes {
-		return false, fmt.Errorf("length %d, at most %d are accepted", size, maxFrameBytes)
+		return nil, fmt.Errorf("length %d, at most %d are accepted", size, maxFrameBytes)
 	}
 	if err := f.readRaw(checksum[:]); err != nil {
-		return false, err
+		return nil, err
 	}
 	data, err := io.ReadAll(io.LimitReader(f.r, int64(size))) // allocates only as much as the input has, whatever size claims
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	if len(data) != int(size) {
-		return false, fmt.Errorf("it ends too early: %w", io.ErrUnexpectedEOF)
+		return nil, fmt.Errorf("it ends too early: %w", io.ErrUnexpectedEOF)
 	}
 	f.checksum.Write(data)
 	if crc32.Checksum(data, crcTable) != binary.LittleEndian.Uint32(checksum[:]) {
-		return false, errors.New("checksum differs")
+		return nil, errors.New("checksum differs")
 	}
-	return true, proto.Unmarshal(data, message)
+	return data, nil
 }
 
 // readRecords loads all records and returns their number. With skip it only verifies and counts them.

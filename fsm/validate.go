@@ -111,6 +111,7 @@ func (v *validator) validateMeta() {
 	if m.LeaderTerm > m.Term && m.ActiveSchema >= consistentIndexSchema {
 		v.addProblem("the leader's term is %d, and the state's term is %d", m.LeaderTerm, m.Term)
 	}
+	v.validateLineage()
 	v.checkIndex(m.TreesRevision, "the revision of the trees")
 	v.checkIndex(m.FleetRevision, "the revision of the fleet configuration")
 	if nanos := timeToProto(m.Clock); nanos < 0 || nanos > maxCounterValue {

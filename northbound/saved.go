@@ -7,11 +7,13 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/text/shorten"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -123,13 +125,33 @@ func snapshotInfo(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 // restoreStream is the server's side of a RestoreSnapshot call.
 type restoreStream = grpc.ClientStreamingServer[slimcppb.RestoreSnapshotRequest, slimcppb.RestoreSnapshotResponse]
 
+// maxSourceBytes bounds the source of a restore in the audit log.
+const maxSourceBytes = 300
+
+// observedRestore is a restoreStream that remembers its options, for the audit log.
+type observedRestore struct {
+	restoreStream
+	options atomic.Pointer[slimcppb.RestoreOptions]
+}
+
+func (o *observedRestore) Recv() (*slimcppb.RestoreSnapshotRequest, error) {
+	part, err := o.restoreStream.Recv()
+	o.options.CompareAndSwap(nil, part.GetOptions())
+	return part, err
+}
+
+func (o *observedRestore) subject() []any {
+	options := o.options.Load()
+	return []any{"source", shorten.Middle(options.GetSource(), maxSourceBytes), "force", options.GetForce()}
+}
+
 // RestoreSnapshot makes a snapshot the state of the cluster. A file that is damaged
 // or another cluster's changes nothing.
-func (s *Service) RestoreSnapshot(stream restoreStream) error {
+func (s *Service) RestoreSnapshot(call restoreStream) error {
 	if err := s.requireCluster(); err != nil {
 		return err
 	}
-	ctx := stream.Context()
+	ctx, stream := call.Context(), &observedRestore{restoreStream: call}
 	conn, err := s.leaderConn(ctx, true)
 	var response *slimcppb.RestoreSnapshotResponse
 	switch {
@@ -141,7 +163,7 @@ func (s *Service) RestoreSnapshot(stream restoreStream) error {
 		response, err = s.forwardRestore(conn, stream)
 	}
 	if !isCallFromReplica(ctx) {
-		s.logAndStoreAudit(ctx, "restore snapshot", nil, err)
+		s.logAndStoreAudit(ctx, "restore snapshot", stream.subject(), err)
 	}
 	if err != nil {
 		return err

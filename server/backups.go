@@ -20,7 +20,7 @@ type backups struct {
 	replaced *backup.ReplacedStates
 }
 
-func newBackups(replica backup.Source, file *config.Config, logger hclog.Logger) backups {
+func newBackups(replica backup.Replica, file *config.Config, logger hclog.Logger) backups {
 	settings := snapshotSettings(file)
 	uploader := backup.NewUploader(replica, settings, logger)
 	return backups{

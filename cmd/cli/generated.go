@@ -125,7 +125,7 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 		prepare = append(prepare,
 			"install -D -m 644 -t /etc/systemd/system/slim-cp.service.d /etc/slim-cp/"+clusterfiles.DropInFile, "systemctl daemon-reload")
 	}
-	var copies, added, restarted, reloaded []string
+	var copies, checks, added, restarted, reloaded []string
 	for _, replica := range result.Replicas {
 		switch {
 		case slices.Contains(result.Added, replica):
@@ -139,9 +139,16 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 			reloaded = append(reloaded, replica.Name)
 		}
 		copies = append(copies, "scp "+replica.Folder()+"/* "+shellWord("root@"+bracketIPv6(replica.Host)+":/etc/slim-cp/"))
+		checks = append(checks, inputChecks(replica.Host, result.OutsideInputs[replica.Name])...)
 	}
 	if len(copies) > 0 {
 		steps = append(steps, nextStep{"Copy each replica's folder to its machine", copies})
+	}
+	if len(checks) > 0 {
+		steps = append(steps, nextStep{
+			"A replica does not start without what " + clusterfiles.SettingsFile + " names outside its folder. Put that there, readable for the group slim-cp, and check",
+			checks,
+		})
 	}
 	if len(added) > 0 {
 		text := "Start the service, as root on " + strings.Join(added, ", ")
@@ -165,6 +172,17 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 		steps = append(steps, nextStep{text, []string{openToService, "systemctl reload slim-cp"}})
 	}
 	return steps
+}
+
+// inputChecks returns the commands that fail if a machine lacks a file, or a $VARIABLE in the unit's environment.
+func inputChecks(host string, inputs []string) []string {
+	return mapSlice(inputs, func(needed string) string {
+		check := "ls -l " + shellWord(needed)
+		if name, isVariable := strings.CutPrefix(needed, "$"); isVariable {
+			check = "grep -c " + shellWord("^"+name+"=") + " /etc/default/slim-cp"
+		}
+		return "ssh root@" + host + " " + shellWord(check)
+	})
 }
 
 // bracketIPv6 puts an IPv6 address in brackets, so that a colon can follow it.

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -44,4 +45,10 @@ func TestGenerateWarnsOfASecretInTheConfigMap(t *testing.T) {
 	}
 	const hashed = `northbound: {auth: {type: basic, users: {admin: "$2y$10$CwTycUXWue0Thq9StjUM0uJ8vU1l8QlTe5s3f9e6q6sT1p0G6v5iK"}}}`
 	wantNoParts(t, generateWith(t, inPods, hashed).stderr, "in a ConfigMap")
+}
+
+func TestGenerateNamesWhatAReplicasFolderLacks(t *testing.T) {
+	steps := generateWith(t, onMachines, uploadSettings("${env:ONLY_THERE}")).stdout
+	wantParts(t, steps, "'ls -l /only/there/ca.pem'", "'ls -l /only/there/id'", "ONLY_THERE=")
+	wantNoParts(t, generateWith(t, onMachines, strings.Replace(uploadSettings("s"), "/only/there/ca.pem", "/etc/slim-cp/cluster-ca.pem", 1)).stdout, "cluster-ca.pem")
 }

@@ -20,7 +20,7 @@ import (
 // previewRestore implements "snapshot restore --dry-run". It fetches the cluster's state, and merges the
 // file with it as the leader would. The file is not sent, so no replica can restore it by mistake.
 func (t *commandTree) previewRestore(command *cobra.Command, file checkedSnapshot, force bool) error {
-	path, info := file.source, file.info
+	path, info := file.name(), file.info
 	now, err := t.clusterStatus(command, "compare "+path)
 	switch {
 	case err != nil:
@@ -53,7 +53,7 @@ func (t *commandTree) previewRestore(command *cobra.Command, file checkedSnapsho
 	warnings = slices.Concat(warnings, merged.RestoreWarnings(), accessWarnings(fleetdoc.Show(present), file))
 	at := t.onlyWide(" at generation %d, index %d", now.GetGeneration(), now.GetIndex())
 	heading := "Nothing was changed. Would replace the state" + at + " by " + path
-	return t.printSnapshot(command, path, heading, withWarnings(snapshotInfoProto(info), warnings))
+	return t.printSnapshot(command, file.source, heading, withWarnings(snapshotInfoProto(info), warnings))
 }
 
 // fetchState returns a copy of the cluster's state.

@@ -69,12 +69,12 @@ func (t *commandTree) snapshotCommand() *cobra.Command {
 				for _, problem := range wrong.Problems {
 					fmt.Fprintln(command.ErrOrStderr(), printable(problem))
 				}
-				return fmt.Errorf("%s: %w: %d problems", file.source, fsm.ErrSnapshot, len(wrong.Problems))
+				return fmt.Errorf("%s: %w: %d problems", file.name(), fsm.ErrSnapshot, len(wrong.Problems))
 			}
 			if err != nil {
 				return err
 			}
-			return t.printSnapshot(command, file.source, "Snapshot "+file.source, snapshotInfoProto(file.info))
+			return t.printSnapshot(command, file.source, "Snapshot "+file.name(), snapshotInfoProto(file.info))
 		},
 	}
 	restore := &cobra.Command{
@@ -103,7 +103,7 @@ func (t *commandTree) snapshotCommand() *cobra.Command {
 		"one that cuts nodes off or weakens their protection, or if the present state cannot be saved")
 	restore.Flags().BoolVar(&dryRun, "dry-run", false, "only compare the file with the cluster, and print what it holds and changes; exit code 1 if the file would be refused")
 	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"},
-		save, t.snapshotListCommand(), inspect, restore, archiveCommand())
+		save, t.snapshotListCommand(), withBucketFlags(inspect), withBucketFlags(restore), archiveCommand())
 }
 
 // saveFlags are the flags of "snapshot save".
@@ -221,14 +221,14 @@ func (t *commandTree) restoreSnapshot(command *cobra.Command, file checkedSnapsh
 	var answer *slimcppb.RestoreSnapshotResponse
 	path, progress := file.source, &callProgress{}
 	running, _ := fetch(t, command, "read the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig) // The restore reports its own failure.
-	access := accessWarnings(running, file)
+	access, options := accessWarnings(running, file), &slimcppb.RestoreOptions{Force: force, Source: strings.ToValidUTF8(file.name(), "?")}
 	t.dev.commandChangesState = true
-	err := t.connect(command, defaultLongWait, "restore "+path, func(ctx context.Context, c client) (err error) {
+	err := t.connect(command, defaultLongWait, "restore "+file.name(), func(ctx context.Context, c client) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var sent byteCount
 		defer showProgress(command, func() string { return "Restoring: " + sent.String() + " of " + bytesText(file.size) + " sent" })()
-		if answer, err = sendSnapshot(ctx, c, io.TeeReader(file.reader(), &sent), force); err != nil && progress.sent.Load() {
+		if answer, err = sendSnapshot(ctx, c, io.TeeReader(file.reader(), &sent), options); err != nil && progress.sent.Load() {
 			return &noFailoverError{err}
 		}
 		return err
@@ -241,15 +241,15 @@ func (t *commandTree) restoreSnapshot(command *cobra.Command, file checkedSnapsh
 		}
 		return err
 	}
-	return t.printSnapshot(command, path, "Restored "+path+", the state is now", withWarnings(answer.GetInfo(), access))
+	return t.printSnapshot(command, path, "Restored "+file.name()+", the state is now", withWarnings(answer.GetInfo(), access))
 }
 
-func sendSnapshot(ctx context.Context, c client, file io.Reader, force bool) (*slimcppb.RestoreSnapshotResponse, error) {
+func sendSnapshot(ctx context.Context, c client, file io.Reader, options *slimcppb.RestoreOptions) (*slimcppb.RestoreSnapshotResponse, error) {
 	stream, err := c.RestoreSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	part := &slimcppb.RestoreSnapshotRequest{Part: &slimcppb.RestoreSnapshotRequest_Options{Options: &slimcppb.RestoreOptions{Force: force}}}
+	part := &slimcppb.RestoreSnapshotRequest{Part: &slimcppb.RestoreSnapshotRequest_Options{Options: options}}
 	buffer := make([]byte, snapshotChunkBytes)
 	for {
 		if err := stream.Send(part); err != nil {

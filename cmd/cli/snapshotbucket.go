@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,20 +11,51 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/server/backup/bucket"
 )
 
 // bucketHelp ends the help of each command that reads a bucket.
-const bucketHelp = "For a bucket it reads AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the keys of AWS_PROFILE, " +
-	"and AWS_ENDPOINT_URL, AWS_REGION and AWS_CA_BUNDLE."
+const bucketHelp = "For a bucket it takes the key, the endpoint, the region and the CAs as Amazon's tools do: " +
+	"from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_ENDPOINT_URL, AWS_REGION and AWS_CA_BUNDLE, or from AWS_PROFILE."
+
+// The flags of the commands that read a bucket.
+const (
+	replicaConfigFlag = "replica-config"
+	addressingFlag    = "addressing"
+)
 
 // maxDescribedHistories bounds the snapshots that are downloaded only to say what they hold.
 const maxDescribedHistories = 20
 
 var errNoUpload = errors.New("no replica has uploaded a snapshot there")
 
+// withBucketFlags adds the flags that storageSettings reads.
+func withBucketFlags(command *cobra.Command) *cobra.Command {
+	command.Flags().String(replicaConfigFlag, "", "reach a bucket with cluster.snapshots.s3 of this replica's `file`; its key is used only if the environment has none")
+	command.Flags().String(addressingFlag, "", "where a request has the bucket's name: host or path (default: as for a replica)")
+	return command
+}
+
+func storageSettings(ctx context.Context, command *cobra.Command) (settings config.S3, err error) {
+	if file, _ := command.Flags().GetString(replicaConfigFlag); command.Flags().Changed(replicaConfigFlag) {
+		if settings, err = config.LoadS3(ctx, file); err != nil {
+			return settings, err
+		}
+	}
+	switch addressing, _ := command.Flags().GetString(addressingFlag); addressing {
+	case "":
+	case "host", "path":
+		settings.Addressing = addressing
+	default:
+		return settings, usageErrorf("--%s %q: accepted: host, path", addressingFlag, addressing)
+	}
+	return settings, nil
+}
+
 func (t *commandTree) snapshotListCommand() *cobra.Command {
-	return &cobra.Command{
+	var withVersions bool
+	command := &cobra.Command{
 		Use:   "list URL",
 		Short: "List the snapshots that replicas have uploaded",
 		Long: "List the snapshots that replicas have uploaded to s3://BUCKET/PATH, in the order in which they were stored. " +
@@ -36,23 +66,29 @@ func (t *commandTree) snapshotListCommand() *cobra.Command {
 				return usageErrorf("%q is no place in a bucket: accepted: s3://BUCKET/PATH", args[0])
 			}
 			return t.withStorage(command, args[0], func(ctx context.Context, storage *bucket.Storage) error {
-				objects, err := storage.List(ctx, args[0])
+				objects, err := storage.List(ctx, args[0], withVersions)
 				if err != nil {
 					return err
 				}
-				return t.print(command, objectListing(objects))
+				newest, err := newestOfEachHistory(ctx, storage, objects)
+				if err != nil {
+					warn(command, "the path may have further histories: "+oneLine(err.Error()))
+				}
+				return t.print(command, objectListing(objects, newest, t.format == formatWide))
 			})
 		},
 	}
+	command.Flags().BoolVar(&withVersions, "versions", false, "list each version, also of deleted objects; inspect and restore take these URLs")
+	return withBucketFlags(command)
 }
 
-func objectListing(objects []bucket.Object) listing {
+func objectListing(objects, newest []bucket.Object, isWide bool) listing {
 	list := listing{
 		documentKey: "snapshots", columns: "URL STORED CLUSTER GENERATION INDEX SIZE NOTE", wideColumns: "URL",
 		heading: fmt.Sprintf("%d snapshot(s)", len(objects)),
 	}
 	isNewest := map[string]bool{}
-	for _, object := range bucket.NewestOfEachHistory(objects) {
+	for _, object := range newest {
 		isNewest[object.URL] = true
 	}
 	for _, object := range objects {
@@ -68,19 +104,23 @@ func objectListing(objects []bucket.Object) listing {
 		}, object.URL, stored, object.ClusterID, strconv.FormatUint(object.Generation, 10), strconv.FormatUint(object.Index, 10),
 			bytesText(object.Size), orAbsent(note))
 	}
-	if len(objects) > 0 {
+	if len(objects) > 0 && !isWide {
 		list.footer = []string{"-o wide shows the URLs, and -o name only them."}
 	}
 	return list
 }
 
-// withStorage calls use with the storage that the environment names. url begins the text of an error.
+// withStorage calls use with the storage that the flags and the environment name. url begins the text of an error.
 func (t *commandTree) withStorage(command *cobra.Command, url string, use func(context.Context, *bucket.Storage) error) error {
 	ctx, cancel := t.snapshotReadContext(command)
 	defer cancel()
+	settings, err := storageSettings(ctx, command)
+	if err != nil {
+		return err
+	}
 	var storage *bucket.Storage
-	err := runOrAbandon(ctx, func() (err error) { // No context ends the read of a profile, or its credential_process.
-		storage, err = bucket.Open(ctx, bucket.FromEnvironment())
+	err = runOrAbandon(ctx, func() (err error) { // No context ends the read of a profile, or the wait for an MFA code.
+		storage, err = bucket.Open(ctx, bucket.ForCommand(settings))
 		return err
 	})
 	if errors.Is(err, errBlocked) {
@@ -99,34 +139,79 @@ func (t *commandTree) withStorage(command *cobra.Command, url string, use func(c
 // downloadSnapshot downloads the object that a URL names, or else the newest below its path.
 func (t *commandTree) downloadSnapshot(command *cobra.Command, url string) (file checkedSnapshot, err error) {
 	err = t.withStorage(command, url, func(ctx context.Context, storage *bucket.Storage) (err error) {
-		source, isChosen := url, !bucket.IsObjectURL(url)
-		if isChosen {
-			if source, err = chooseObject(ctx, command, storage, url); err != nil {
-				return err
+		if bucket.IsObjectURL(url) {
+			file, err = download(ctx, storage, url)
+			return err
+		}
+		chosen, err := chooseObject(ctx, command, storage, url)
+		if errors.Is(err, errNoUpload) && strings.Count(strings.TrimRight(url, "/"), "/") > len("//") { // It may be an object with any name.
+			if file, err = download(ctx, storage, url); isMissing(err) {
+				return errNoUpload
 			}
+			return err
 		}
-		content, err := storage.Get(ctx, source)
-		if err != nil && isChosen { // An older object is never taken in silence.
-			return fmt.Errorf(`the newest snapshot, %s: %w; "slim-cp snapshot list -o name" names the others`, source, err)
+		if err != nil {
+			return err
 		}
-		file = snapshotInMemory(source, content)
-		return err
+		if file, err = download(ctx, storage, chosen); err != nil {
+			return newestError(fmt.Errorf("%s: %w", chosen, err))
+		}
+		file.explain = newestError
+		return nil
 	})
 	return file, err
+}
+
+func isMissing(err error) bool {
+	failed, ok := errors.AsType[*bucket.Error](err)
+	return ok && failed.IsMissing
+}
+
+// newestError is the error for the newest snapshot of a path. An older one is never taken in silence.
+func newestError(cause error) error {
+	return fmt.Errorf(`the newest snapshot, %w; "slim-cp snapshot list -o name" names the others`, cause)
+}
+
+// download returns the content of an object, which is not inspected yet.
+func download(ctx context.Context, storage *bucket.Storage, url string) (checkedSnapshot, error) {
+	content, err := storage.Get(ctx, url)
+	if err != nil {
+		return checkedSnapshot{}, err
+	}
+	defer content.Close() // It is only read.
+	return receiveStream(url, content)
+}
+
+func inspectObject(ctx context.Context, storage *bucket.Storage, url string) (fsm.SnapshotInfo, error) {
+	file, err := download(ctx, storage, url)
+	if err != nil {
+		return fsm.SnapshotInfo{}, err
+	}
+	defer file.close()
+	return fsm.InspectSnapshot(file.reader())
+}
+
+func newestOfEachHistory(ctx context.Context, storage *bucket.Storage, objects []bucket.Object) ([]bucket.Object, error) {
+	return bucket.NewestOfEachHistory(objects, func(object bucket.Object) (fsm.Lineage, error) {
+		info, err := inspectObject(ctx, storage, object.URL)
+		return info.Lineage, err
+	})
 }
 
 // chooseObject returns the URL of the newest snapshot below a path. If the path has several clusters or
 // histories, it prints what the newest of each holds, and fails.
 func chooseObject(ctx context.Context, command *cobra.Command, storage *bucket.Storage, path string) (url string, err error) {
-	objects, err := storage.List(ctx, path)
+	objects, err := storage.List(ctx, path, false)
 	if err != nil {
 		return "", err
 	}
-	newest := bucket.NewestOfEachHistory(objects)
-	switch len(newest) {
-	case 0:
+	newest, err := newestOfEachHistory(ctx, storage, objects)
+	switch {
+	case len(newest) == 0:
 		return "", errNoUpload
-	case 1:
+	case len(newest) == 1 && err != nil:
+		return "", fmt.Errorf(`cannot tell which snapshot is the newest: %w; "slim-cp snapshot list -o name" names all`, err)
+	case len(newest) == 1:
 		return newest[0].URL, nil
 	}
 	clusters := map[string]bool{}
@@ -147,15 +232,11 @@ func chooseObject(ctx context.Context, command *cobra.Command, storage *bucket.S
 
 // describeObject returns what a snapshot holds, or what is wrong with it.
 func describeObject(ctx context.Context, storage *bucket.Storage, url string) string {
-	content, err := storage.Get(ctx, url)
-	if err != nil {
-		return err.Error()
-	}
-	info, err := fsm.InspectSnapshot(bytes.NewReader(content))
+	info, err := inspectObject(ctx, storage, url)
 	if err != nil {
 		return oneLine(err.Error())
 	}
-	var counts []string
+	counts := []string{"last change: " + nanosText(snapshotInfoProto(info).GetTimeUnixNanos())}
 	for _, kind := range info.Records {
 		if isWordIn(kind.Kind, mainRecordKinds) {
 			counts = append(counts, fmt.Sprintf("%s: %d", kind.Kind, kind.Count))

@@ -1,6 +1,9 @@
 package cli
 
 import (
+	"bytes"
+	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -10,6 +13,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/server/backup/bucket"
 	"github.com/slim-cp/slim-cp/test/rig/hung"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/s3stub"
 )
 
@@ -46,13 +50,54 @@ func TestClusterStatusNamesTheReplicaWhoseScheduleFails(t *testing.T) {
 }
 
 // bucketWith fills s3://backups with an empty state under each index, stored an hour apart.
-func bucketWith(t *testing.T, indexes ...uint64) {
+func bucketWith(t *testing.T, indexes ...uint64) *s3stub.Storage {
 	storage, content := s3stub.New(t), savedState(t)
 	storage.Start()
 	storage.SetEnvironment(t)
 	for i, index := range indexes {
 		stored := time.Now().Add(time.Duration(i) * time.Hour)
-		url := bucket.ObjectURL("s3://backups", content, fsm.SnapshotInfo{ClusterID: "c1", Index: index}, stored, false)
+		url := bucket.ObjectURL("s3://backups", content, fsm.SnapshotInfo{ClusterID: "c1", Index: index}, bucket.Origin{At: stored})
 		storage.Store(url, content, stored)
+	}
+	return storage
+}
+
+func TestAnObjectMayHaveAnyName(t *testing.T) {
+	isolate(t)
+	bucketWith(t).Store("s3://backups/by-hand/state.snap", savedState(t), time.Now())
+	wantParts(t, runLine(t, "", "snapshot inspect s3://backups/by-hand/state.snap", ExitDone).stdout, "Snapshot s3://backups/by-hand/state.snap")
+	wantParts(t, runLine(t, "", "snapshot inspect s3://backups/by-hand", ExitFailed).stderr, "no replica has uploaded")
+}
+
+// The file's other references and its key are on the replica's machine.
+func TestACommandReachesTheBucketWithAReplicasFile(t *testing.T) {
+	isolate(t)
+	storage, file := bucketWith(t, 1), filepath.Join(t.TempDir(), "slim-cp.yaml")
+	t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
+	const elsewhere = `"${file:/nowhere/a}"`
+	must.Succeed(t, os.WriteFile(file, []byte("encryption: {keys: ["+elsewhere+"]}\ncluster: {snapshots: {s3: {url: s3://backups, endpoint: "+storage.URL+
+		", access_key_id: "+elsewhere+", secret_access_key: "+elsewhere+"}}}"), 0o600))
+	wantParts(t, runLine(t, "", "snapshot list s3://backups --addressing path --replica-config "+file, ExitDone).stdout, "1 snapshot")
+	runLine(t, "", "snapshot list s3://backups --addressing dns", ExitUsage)
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
+	wantParts(t, runLine(t, "", "snapshot list s3://backups --replica-config "+file, ExitFailed).stderr, "no credentials")
+	for content, want := range map[string]string{"cluster: {}": "has no cluster.snapshots.s3", "cluster: {snapshots: {s3: {endpoint: " + elsewhere + "}}}": "/nowhere/a"} {
+		must.Succeed(t, os.WriteFile(file, []byte(content), 0o600))
+		wantParts(t, runLine(t, "", "snapshot list s3://backups --replica-config "+file, ExitFailed).stderr, want)
+	}
+}
+
+func TestALargeStreamIsKeptInAFile(t *testing.T) {
+	content := bytes.Repeat([]byte("0123456"), spoolMemoryBytes/7+10_000)
+	kept := &spool{from: bytes.NewReader(content)}
+	defer kept.close()
+	must.Value(io.Copy(io.Discard, kept))
+	if again := must.Value(io.ReadAll(io.NewSectionReader(kept.content(), 0, kept.size))); kept.memory != nil || !bytes.Equal(again, content) {
+		t.Errorf("%d bytes are in memory, and %d of %d are kept", len(kept.memory), len(again), len(content))
+	}
+	kept.size, kept.from = 4<<30, strings.NewReader("more")
+	if _, err := io.Copy(io.Discard, kept); err == nil {
+		t.Error("a stream over the limit is kept")
 	}
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -21,15 +20,31 @@ type checkedSnapshot struct {
 	size    int64
 	info    fsm.SnapshotInfo
 	close   func()
+	// explain, if set, adds to the error of an invalid snapshot how it was chosen.
+	explain func(error) error
 }
 
 func (f checkedSnapshot) reader() io.Reader { return io.NewSectionReader(f.content, 0, f.size) }
 
-func snapshotInMemory(source string, content []byte) checkedSnapshot {
-	return checkedSnapshot{source: source, content: bytes.NewReader(content), size: int64(len(content)), close: func() {}}
+// name returns the source for people.
+func (f checkedSnapshot) name() string {
+	if f.source == input.Stdin {
+		return "standard input"
+	}
+	return f.source
 }
 
-// openSnapshot opens a snapshot once, and verifies it. One from a pipe or a bucket is kept in memory.
+// receiveStream keeps a snapshot that can be read only once. It stops at the first bytes that no snapshot has.
+func receiveStream(source string, stream io.Reader) (checkedSnapshot, error) {
+	kept := &spool{from: stream}
+	if fsm.SkimSnapshot(kept); kept.err != nil {
+		kept.close()
+		return checkedSnapshot{}, kept.err
+	}
+	return checkedSnapshot{source: source, content: kept.content(), size: kept.size, close: kept.close}, nil
+}
+
+// openSnapshot opens a snapshot once, and verifies it.
 func (t *commandTree) openSnapshot(command *cobra.Command, source string) (file checkedSnapshot, err error) {
 	if bucket.IsURL(source) {
 		file, err = t.downloadSnapshot(command, source)
@@ -41,9 +56,11 @@ func (t *commandTree) openSnapshot(command *cobra.Command, source string) (file 
 	}
 	if file.info, err = fsm.InspectSnapshot(file.reader()); err != nil {
 		file.close()
-		return file, fmt.Errorf("%s: %w", file.source, err)
+		if err = fmt.Errorf("%s: %w", file.name(), err); file.explain != nil {
+			err = file.explain(err)
+		}
 	}
-	return file, nil
+	return file, err
 }
 
 func (t *commandTree) openSnapshotFile(command *cobra.Command, path string) (checkedSnapshot, error) {
@@ -53,8 +70,7 @@ func (t *commandTree) openSnapshotFile(command *cobra.Command, path string) (che
 	}
 	ctx, cancel := t.snapshotReadContext(command)
 	defer cancel()
-	content, err := input.Read(ctx, path, input.Snapshot)
-	return snapshotInMemory(path, content), err
+	return input.Stream(ctx, path, input.Snapshot, func(stream io.Reader) (checkedSnapshot, error) { return receiveStream(path, stream) })
 }
 
 // snapshotReadContext returns the context for reading a snapshot, which ends after --timeout or defaultLongWait.

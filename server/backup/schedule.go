@@ -51,6 +51,9 @@ type Schedule struct {
 	lastSaved struct {
 		file        string
 		contentHash [sha256.Size]byte
+		// isExtra is true for a file of operators' changes between two intervals. It does not count for the
+		// retention, and the next file replaces it.
+		isExtra bool
 	}
 }
 
@@ -68,43 +71,67 @@ func NewSchedule(replica Source, settings config.Snapshots, logger hclog.Logger)
 	}
 }
 
-// Run saves snapshots at the configured interval, and for each value from due, until the context ends.
+// Run saves snapshots until the context ends: at the configured interval, soon after operators' changes,
+// and for each value from due.
 func (s *Schedule) Run(ctx context.Context, due <-chan struct{}) {
 	if s.settings.Interval <= 0 {
 		return
 	}
 	interval := s.settings.Interval
-	_ = s.inDirectory(func() error { // If the directory hangs, the first snapshot reports that.
+	// If the directory hangs, the first snapshot reports that.
+	saved, _ := filecall.Get(s, s.timeout(), func() (fsm.SettingsHash, error) {
 		s.removeLeftovers()
-		s.upToDateAt.Store(new(s.newestFileTime()))
-		return nil
+		savedAt, settings := s.newestFile()
+		s.upToDateAt.Store(&savedAt)
+		return settings, nil
 	})
+	changes := settingsWatch{saved: saved}
 	// The first interval counts from the newest file, so that restarts do not postpone the next snapshot.
 	newest := cmp.Or(s.upToDateAt.Load(), &time.Time{})
-	for wait := min(max(newest.Add(interval).Sub(s.now()), startDelay), interval); ; wait = interval {
+	next := time.NewTimer(min(max(newest.Add(interval).Sub(s.now()), startDelay), interval))
+	isWatching := !newest.IsZero() // Otherwise the first snapshot is due soon in any case.
+	for ticks := time.Tick(checkInterval); ; {
+		isExtra := false
 		select {
-		case <-time.After(wait):
+		case <-next.C:
 		case <-due:
+		case <-ticks:
+			if isExtra = isWatching && changes.isDue(s.view()); !isExtra {
+				continue
+			}
 		case <-ctx.Done():
 			return
 		}
-		if s.view().ClusterID() == "" {
-			continue // There is nothing to save before the replica is a member.
+		if view := s.view(); view.ClusterID() != "" { // There is nothing to save before the replica is a member.
+			if err := s.attempt(ctx, isExtra); errors.Is(err, cluster.ErrNoLeader) {
+				changes = settingsWatch{saved: changes.saved} // It is due again after a pause.
+			} else {
+				changes.markSaved(view.SettingsHash())
+			}
 		}
-		err := s.inDirectory(func() error { return s.saveIfChanged(ctx) })
-		s.failing.Store(err != nil && ctx.Err() == nil)
-		switch {
-		case ctx.Err() != nil:
-		case err == nil:
-			s.upToDateAt.Store(new(s.now()))
-		case errors.Is(err, cluster.ErrNoLeader): // only a warning, since the cause is the missing leader and not the disk
-			s.failures.Add(1)
-			s.logger.Warn("no scheduled snapshot", "path", s.settings.Path, "error", err)
-		default:
-			s.failures.Add(1)
-			s.logger.Error("scheduled snapshot failed: check the directory and its disk", "path", s.settings.Path, "error", err)
+		if !isExtra {
+			next.Reset(interval)
+			isWatching = true
 		}
 	}
+}
+
+// attempt saves the state if it has changed, and reports the outcome.
+func (s *Schedule) attempt(ctx context.Context, isExtra bool) error {
+	err := s.inDirectory(func() error { return s.saveIfChanged(ctx, isExtra) })
+	s.failing.Store(err != nil && ctx.Err() == nil)
+	switch {
+	case ctx.Err() != nil:
+	case err == nil:
+		s.upToDateAt.Store(new(s.now()))
+	case errors.Is(err, cluster.ErrNoLeader): // only a warning, since the cause is the missing leader and not the disk
+		s.failures.Add(1)
+		s.logger.Warn("no scheduled snapshot", "path", s.settings.Path, "error", err)
+	default:
+		s.failures.Add(1)
+		s.logger.Error("scheduled snapshot failed: check the directory and its disk", "path", s.settings.Path, "error", err)
+	}
+	return err
 }
 
 // inDirectory runs work that uses the directory, and gives up on it if it hangs. The work goes on then,
@@ -133,7 +160,7 @@ func (s *Schedule) Status() *slimcppb.SnapshotSchedule {
 // saveIfChanged saves the state if its content differs from the file that was saved last, and removes
 // the files beyond the retention. It compares hashes and not log indexes, since the leader's periodic
 // health checks advance the index in an idle cluster.
-func (s *Schedule) saveIfChanged(ctx context.Context) error {
+func (s *Schedule) saveIfChanged(ctx context.Context, isExtra bool) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout()) // so that the wait for a leader ends before it counts as a hang
 	defer cancel()
 	if err := os.MkdirAll(s.settings.Path, 0o700); err != nil {
@@ -145,13 +172,20 @@ func (s *Schedule) saveIfChanged(ctx context.Context) error {
 	}
 	content := s.view().Snapshot().ContentHash() // hash before saving, so that the hash is never of a newer state than the file
 	if content == s.lastSaved.contentHash && slices.Contains(files, s.lastSaved.file) {
-		return nil
+		s.lastSaved.isExtra = s.lastSaved.isExtra && isExtra
+		return s.pruneOldFiles(s.lastSaved.file)
 	}
 	path, err := s.writeSnapshotFile(ctx)
 	if err != nil {
 		return err
 	}
-	s.lastSaved.file, s.lastSaved.contentHash = filepath.Base(path), content
+	before := s.lastSaved
+	s.lastSaved.file, s.lastSaved.contentHash, s.lastSaved.isExtra = filepath.Base(path), content, isExtra
+	if before.isExtra && before.file != s.lastSaved.file && slices.Contains(files, before.file) {
+		if err := s.remove(before.file); err != nil {
+			return err
+		}
+	}
 	if err := s.pruneOldFiles(filepath.Base(path)); err != nil {
 		return err
 	}
@@ -165,15 +199,22 @@ func (s *Schedule) pruneOldFiles(written string) error {
 	if err != nil {
 		return err
 	}
-	excess := max(0, len(files)-s.settings.Retain)
+	excess := len(files) - s.settings.Retain
+	if s.lastSaved.isExtra {
+		excess--
+	}
 	files = slices.DeleteFunc(files, func(name string) bool { return name == written })
-	for _, old := range files[:min(excess, len(files))] {
-		if err := os.Remove(filepath.Join(s.settings.Path, old)); err != nil {
+	for _, old := range files[:min(max(0, excess), len(files))] {
+		if err := s.remove(old); err != nil {
 			return err
 		}
-		delete(s.clusterIDByFile, old)
 	}
 	return nil
+}
+
+func (s *Schedule) remove(file string) error {
+	delete(s.clusterIDByFile, file)
+	return os.Remove(filepath.Join(s.settings.Path, file))
 }
 
 // removeLeftovers removes the temporary files of a process that was killed. It ignores errors, since
@@ -197,18 +238,19 @@ func (s *Schedule) writeSnapshotFile(ctx context.Context) (string, error) {
 	return path, os.Rename(temporary, path)
 }
 
-// newestFileTime returns when the newest file was saved, from its name. It returns the zero time if
-// there is none.
-func (s *Schedule) newestFileTime() time.Time {
+// newestFile returns when the newest file was saved, from its name, and its settings. It returns zero
+// values if there is none.
+func (s *Schedule) newestFile() (time.Time, fsm.SettingsHash) {
 	files, err := s.listFiles()
 	if err != nil || len(files) == 0 {
-		return time.Time{} // saveIfChanged reports the error later
+		return time.Time{}, fsm.SettingsHash{} // saveIfChanged reports the error later
 	}
+	info, _ := snapshotfile.Inspect(filepath.Join(s.settings.Path, files[len(files)-1])) // An unreadable file has no settings.
 	at := snapshotname.Scheduled.Time(files[len(files)-1])
 	if at.After(s.now()) {
-		return time.Time{} // The clock was ahead, so the file's age is unknown.
+		at = time.Time{} // The clock was ahead, so the file's age is unknown.
 	}
-	return at
+	return at, info.Settings
 }
 
 // isFromOtherCluster reports whether a file is, or may be, from another cluster that used the directory before.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/config"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Files of a time when the clock was ahead neither displace what is saved now nor
@@ -104,7 +104,7 @@ func TestAnIdleClusterIsSavedOnce(t *testing.T) {
 	}
 	saved := func() int {
 		t.Helper()
-		if err := s.saveIfChanged(t.Context()); err != nil {
+		if err := s.saveIfChanged(t.Context(), false); err != nil {
 			t.Fatal(err)
 		}
 		files, err := s.listFiles()

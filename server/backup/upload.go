@@ -34,16 +34,18 @@ const (
 	// maxQueuedUploads bounds the replaced states that wait in memory for their upload.
 	maxQueuedUploads = 4
 	// maxProblemBytes bounds the reason of a failure in the status, which all replicas exchange.
-	maxProblemBytes = 400
+	maxProblemBytes = 800
+	// longestUpload bounds one attempt.
+	longestUpload = 10 * time.Minute
 )
 
 // Replica is what an Uploader needs of a replica.
 type Replica interface {
-	View() *fsm.View
-	SaveSnapshot(context.Context, io.Writer) (fsm.SnapshotInfo, error)
+	Source
+	ReplicaID() string
 }
 
-// Uploader uploads the state to S3-compatible storage at each interval, from memory.
+// Uploader uploads the state to S3-compatible storage at each interval, and soon after operators' changes.
 //
 // It runs on every replica, so an election changes nothing, and each replica's key is proven. It uploads
 // an unchanged state too, or the bucket's lifecycle rule would expire the last copy of an idle cluster.
@@ -62,6 +64,7 @@ type Uploader struct {
 	endAttempt func()
 	queued     []upload  // the states that restores have replaced, the oldest first
 	uploadedAt time.Time // zero if there was no upload to the present URL
+	namedAt    time.Time // the time in the last name
 	problem    string    // why the last attempt has failed
 }
 
@@ -82,7 +85,7 @@ func NewUploader(replica Replica, settings config.Snapshots, logger hclog.Logger
 }
 
 func putInBucket(ctx context.Context, to config.S3, url string, content []byte) error {
-	storage, err := bucket.Open(ctx, bucket.FromConfig(to))
+	storage, err := bucket.Open(ctx, bucket.ForReplica(to))
 	if err != nil {
 		return err
 	}
@@ -119,14 +122,15 @@ func (u *Uploader) IsOn() bool { return u.isOn(u.Settings()) }
 
 func (u *Uploader) isOn(settings config.S3) bool { return u.interval > 0 && settings.URL != "" }
 
-// Run uploads at each interval until the context ends, and sooner after a failure. It also uploads after
-// a restore, so that the replaced state does not stay the newest in the bucket.
+// Run uploads at each interval until the context ends, and sooner after a failure or operators' changes.
+// It also uploads after a restore, so that the replaced state does not stay the newest in the bucket.
 func (u *Uploader) Run(ctx context.Context) {
 	if u.interval <= 0 {
 		return
 	}
 	var due time.Time
 	var generation uint64 // at the last attempt
+	var changes settingsWatch
 	retryDelay, tick := firstRetryDelay, min(checkInterval, u.interval)
 	for ticks := time.Tick(tick); ; {
 		select {
@@ -137,11 +141,12 @@ func (u *Uploader) Run(ctx context.Context) {
 			due, retryDelay = time.Time{}, firstRetryDelay
 		}
 		view, began := u.replica.View(), time.Now()
-		isDue := !began.Before(due) || view.Generation() != generation
+		isDue := changes.isDue(view) || !began.Before(due) || view.Generation() != generation
 		if !isDue || view.ClusterID() == "" {
 			continue
 		}
 		generation = view.Generation()
+		changes.markSaved(changes.seen) // A failed attempt is repeated in any case.
 		if u.attempt(ctx) {
 			due, retryDelay = began.Add(u.interval-tick/2), firstRetryDelay // at the nearest tick, since none is exact
 		} else {
@@ -153,7 +158,7 @@ func (u *Uploader) Run(ctx context.Context) {
 // attempt uploads the queued states and the present one, and records the outcome. It reports whether all
 // have arrived. A short interval shortens its time, so that a storage that hangs is reported as soon.
 func (u *Uploader) attempt(ctx context.Context) (succeeded bool) {
-	limit := min(max(u.interval, firstRetryDelay), bucket.LongestUpload)
+	limit := min(max(u.interval, firstRetryDelay), longestUpload)
 	working, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	u.mu.Lock()
@@ -188,7 +193,7 @@ func (u *Uploader) record(settings config.S3, err error) (isRecorded bool) {
 		return false
 	case err != nil:
 		u.failures.Add(1)
-		u.problem = shorten.Text(err.Error(), maxProblemBytes, "...")
+		u.problem = shorten.Middle(err.Error(), maxProblemBytes)
 	default:
 		u.uploadedAt, u.problem = time.Now(), ""
 	}
@@ -223,7 +228,9 @@ func (u *Uploader) uploadPresent(ctx context.Context, settings config.S3) error 
 	if err != nil {
 		return err
 	}
-	next, err := prepare(content, info, false)
+	u.mu.Lock()
+	next, err := u.prepare(content, info, false)
+	u.mu.Unlock()
 	if err != nil {
 		return err
 	}
@@ -233,12 +240,18 @@ func (u *Uploader) uploadPresent(ctx context.Context, settings config.S3) error 
 // errPlaintext refuses the upload of a state with a secret that is not encrypted.
 var errPlaintext = errors.New("the state has secrets in plaintext, which whoever reads the bucket would get: set encryption.keys, and restart the replicas")
 
-// prepare names the upload of a state, or refuses it.
-func prepare(content []byte, info fsm.SnapshotInfo, isBeforeRestore bool) (upload, error) {
+// prepare names the upload of a state, or refuses it. The caller holds mu.
+func (u *Uploader) prepare(content []byte, info fsm.SnapshotInfo, isBeforeRestore bool) (upload, error) {
 	if info.HasPlaintextSecret() {
 		return upload{}, errPlaintext
 	}
-	return upload{name: bucket.ObjectURL("", content, info, time.Now(), isBeforeRestore), content: content}, nil
+	at := time.Now().Truncate(time.Second)
+	if ahead := u.namedAt.Sub(at); ahead >= 0 && ahead < time.Minute { // Some storages refuse a second write of a name.
+		at = u.namedAt.Add(time.Second)
+	}
+	u.namedAt = at
+	from := bucket.Origin{ReplicaID: u.replica.ReplicaID(), At: at, BeforeRestore: isBeforeRestore}
+	return upload{name: bucket.ObjectURL("", content, info, from), content: content}, nil
 }
 
 func (u *Uploader) send(ctx context.Context, settings config.S3, next upload) error {
@@ -255,7 +268,7 @@ func (u *Uploader) send(ctx context.Context, settings config.S3, next upload) er
 func (u *Uploader) queueReplaced(content []byte, info fsm.SnapshotInfo) (url string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	next, err := prepare(content, info, true)
+	next, err := u.prepare(content, info, true)
 	if err != nil || !u.isOn(u.settings) || len(u.queued) == maxQueuedUploads {
 		return ""
 	}

@@ -194,7 +194,7 @@ func TestEveryReplicaUploadsSoonAfterARestore(t *testing.T) {
 		if err = errors.Join(err, u.cluster.Restore(&restored)); err != nil {
 			t.Fatal(err)
 		}
-		if u.after(t, checkInterval, 2, ""); !strings.Contains(u.stored[1], "/c/000002-") {
+		if u.after(t, checkInterval, 2, ""); !strings.Contains(u.stored[1], "/000002-") {
 			t.Errorf("uploaded %v", u.stored)
 		}
 	})

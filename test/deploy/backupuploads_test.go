@@ -199,3 +199,35 @@ func onMachines(t *testing.T, name, heading string) []page.Block {
 	}
 	return blocks
 }
+
+// The interval is the default, so the secret is in the bucket only because an operator has set it. CI runs this test.
+func TestBackupRebuildsFromTheBucketAndTheKey(t *testing.T) {
+	folder := filepath.Join(t.TempDir(), "slim-cluster")
+	run(t, binaries.Path("slim-cp"), "config", "generate", "--dir", folder, "cp-1.example.org", "cp-2.example.org", "cp-3.example.org")
+	write(t, folder, clusterfiles.SettingsFile, page.Section(t, "backup.md", "Upload snapshots to S3 storage")[0].Text)
+	rebuild := page.Section(t, "backup.md", "Rebuild from the bucket and the key")
+	page.Paste(t, "", slices.Concat(
+		[]page.Block{startStorage(t, folder), bash(read(t, "testdata/backup-cluster.sh")), bash(keepVersions)},
+		onMachines(t, "backup.md", "Upload with systemd"),
+		[]page.Block{bash(`await status_has 1 "last upload to ` + bucketPath + `: [0-9]*s ago"`)},
+		onMachines(t, "backup.md", "Find a snapshot in the bucket"),
+		[]page.Block{bash(lossOfAllButTheKey), rebuild[0], bash("start_new_machines"), rebuild[1], bash(afterTheRebuild)},
+	))
+}
+
+const keepVersions = `
+rclone backend versioning "$owner:my-bucket" Enabled`
+
+const lossOfAllButTheKey = `
+add_group paris
+await newest_has "secrets: 2"
+on_each_replica systemctl kill
+unset SLIM_CP_CONTEXT SLIM_CP_CONTEXTS_FILE
+mkdir left && cp key-1 left/ && cd left`
+
+// afterTheRebuild also deletes all objects, and reads a version of one.
+const afterTheRebuild = `
+prints "secrets: 2" slim-cp snapshot save rebuilt.snapshot
+rclone delete "$owner:my-bucket"
+refuses "no replica has uploaded" slim-cp snapshot inspect s3://my-bucket/prod
+prints "secrets: 2" slim-cp snapshot inspect "$(slim-cp snapshot list --versions -o name s3://my-bucket/prod | tail -n 1)"`

@@ -85,14 +85,14 @@ func TestTheNewestObjectNeedsForceToCutOffAConnectedGroup(t *testing.T) {
 	e.says([]string{"snapshot", "restore", "--dry-run", backups}, "Would replace the state by "+backups+"/", "!takes")
 
 	const stale = "s3://backups/stale"
-	object := bucket.ObjectURL(stale, []byte(empty.String()), info, time.Now(), false)
+	object := bucket.ObjectURL(stale, []byte(empty.String()), info, bucket.Origin{At: time.Now()})
 	storage.Store(object, []byte(empty.String()), time.Now())
 	for _, flags := range []string{"", "--dry-run"} {
 		e.wantRefusal("snapshot restore "+stale+" "+flags, "takes the last link of groups berlin, hub", "--force")
 	}
 
 	info.ClusterID = "rebuilt"
-	other := bucket.ObjectURL(stale, []byte("damaged"), info, time.Now(), false)
+	other := bucket.ObjectURL(stale, []byte("damaged"), info, bucket.Origin{At: time.Now()})
 	storage.Store(other, []byte("otherwise"), time.Now())
 	e.wantRefusal("snapshot restore --force "+stale, "it has 2 clusters", object, "secrets: 0", other, "the object is damaged")
 	e.wantRefusal("snapshot inspect "+stale+"/rebuilt", "the newest snapshot", "the object is damaged")

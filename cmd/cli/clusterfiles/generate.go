@@ -116,6 +116,8 @@ type Result struct {
 	UsesLowPort bool
 	// ReplicasWithOtherRoles names the replicas whose edited files grant other roles than the generated files.
 	ReplicasWithOtherRoles []string
+	// OutsideInputs has, by replica's name, the files and the $VARIABLES that it needs besides its folder.
+	OutsideInputs map[string][]string
 	// NewHubs are the hubs that the run has added to the topology.
 	NewHubs []string
 	// KeysExisted is true if the encryption keys were in the directory before the run.
@@ -235,6 +237,10 @@ func (d *directory) result(c inventoryChange, from sources, settings *yaml.Node)
 	}
 	result.Moved = slices.DeleteFunc(slices.Clone(c.added), func(replica Replica) bool { return slices.Contains(c.newlyNamed, replica) })
 	result.RemovedOperators, result.RemovedAddresses = c.removedOperators, c.removedAddresses
+	result.OutsideInputs = map[string][]string{}
+	for _, replica := range result.Replicas {
+		result.OutsideInputs[replica.Name] = d.outsideInputs(replica, from.shared)
+	}
 	result.UsesLowPort = len(lowPortListeners(settings)) > 0
 	result.Grants = grantsOf(northboundListeners(settings)[0]) // checkSettings has verified that there is a listener.
 	result.AccessLines, result.HasOpenPorts = d.describeAccess(settings), len(d.exposures(settings)) > 0

@@ -31,6 +31,8 @@ type Kind struct {
 	name       string
 	maxBytes   int64
 	maxEntries int // YAML entries, which cost far more once parsed than as text
+	// consume, if set, reads a file in place of readAll.
+	consume func(io.Reader) error
 }
 
 // The kinds of files.
@@ -135,6 +137,20 @@ func Read(ctx context.Context, path string, kind Kind) ([]byte, error) {
 	return content, nil
 }
 
+// Stream is like Read, for a file that may be too large for the memory. It returns the result of read,
+// which must keep to the kind's limit. A pipe can be streamed only once.
+func Stream[T any](ctx context.Context, path string, kind Kind, read func(io.Reader) (T, error)) (none T, err error) {
+	var result T
+	kind.consume = func(from io.Reader) (err error) {
+		result, err = read(from)
+		return err
+	}
+	if _, err := Read(ctx, path, kind); err != nil {
+		return none, err // read may still be running.
+	}
+	return result, nil
+}
+
 // ReadFound is like Read, for a file that the program looks for in a folder without the user naming it.
 // Unless the context has a deadline, it waits only briefly for a pipe.
 func ReadFound(ctx context.Context, path string, kind Kind) ([]byte, error) {
@@ -170,6 +186,14 @@ func withoutPath(err error) error {
 	return err
 }
 
+// CheckSize returns an error if a file of this kind must not have so many bytes.
+func (k Kind) CheckSize(bytes int64) error {
+	if bytes > k.maxBytes {
+		return k.tooLargeError()
+	}
+	return nil
+}
+
 func (k Kind) tooLargeError() error {
 	size, unit := k.maxBytes>>10, "KiB"
 	for _, larger := range []string{"MiB", "GiB"} {
@@ -190,6 +214,9 @@ func readFile(path string, kind Kind) ([]byte, error) {
 }
 
 func readAll(from io.Reader, kind Kind) ([]byte, error) {
+	if kind.consume != nil {
+		return nil, kind.consume(from)
+	}
 	content, err := io.ReadAll(io.LimitReader(from, kind.maxBytes+1))
 	if int64(len(content)) > kind.maxBytes {
 		return nil, kind.tooLargeError()
@@ -236,7 +263,7 @@ func (s *cachedPipe) wait(ctx context.Context, kind Kind) ([]byte, error) {
 	default:
 		return nil, fmt.Errorf("its writer has not closed it: %w", ctx.Err())
 	}
-	if kind != s.kind && len(s.content) > 0 {
+	if kind.name != s.kind.name && (len(s.content) > 0 || s.kind.consume != nil) {
 		return nil, fmt.Errorf("it was read as %s, and cannot be %s too: name a file for one of them", s.kind.name, kind.name)
 	}
 	return bytes.Clone(s.content), s.err

@@ -21,6 +21,14 @@ func Text(text string, limit int, suffix string) string {
 	return Beginning(text, limit) + suffix
 }
 
+// Middle returns a text unchanged if it fits into the limit, and otherwise its beginning and its end.
+func Middle(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return Beginning(text, limit/2) + "..." + strings.ToValidUTF8(text[len(text)-limit/2:], "")
+}
+
 // Value returns a value unchanged if it fits into the limit, and otherwise its first bytes and its length.
 func Value(value string, limit int) string {
 	if len(value) <= limit {

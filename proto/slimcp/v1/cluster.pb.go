@@ -3557,7 +3557,8 @@ type RestoreOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Accept a snapshot of another cluster, one whose replica did not use that state, or one that lacks
 	// the links or names of a node that is cut off.
-	Force         bool `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
+	Force         bool   `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
+	Source        string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"` // the file or the URL, for the audit log
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3597,6 +3598,13 @@ func (x *RestoreOptions) GetForce() bool {
 		return x.Force
 	}
 	return false
+}
+
+func (x *RestoreOptions) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
 }
 
 type RestoreSnapshotResponse struct {
@@ -3993,9 +4001,10 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x16RestoreSnapshotRequest\x125\n" +
 	"\aoptions\x18\x01 \x01(\v2\x19.slimcp.v1.RestoreOptionsH\x00R\aoptions\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"&\n" +
+	"\x04part\">\n" +
 	"\x0eRestoreOptions\x12\x14\n" +
-	"\x05force\x18\x01 \x01(\bR\x05force\"F\n" +
+	"\x05force\x18\x01 \x01(\bR\x05force\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\"F\n" +
 	"\x17RestoreSnapshotResponse\x12+\n" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +

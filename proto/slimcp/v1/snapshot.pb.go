@@ -506,6 +506,7 @@ type StateRecord struct {
 	Invitations           []*Invitation          `protobuf:"bytes,21,rep,name=invitations,proto3" json:"invitations,omitempty"`                                  // the oldest first. Schema 6.
 	NameLimit             *NameLimit             `protobuf:"bytes,30,opt,name=name_limit,json=nameLimit,proto3" json:"name_limit,omitempty"`                     // Schema 6.
 	ForeignIndex          uint64                 `protobuf:"varint,32,opt,name=foreign_index,json=foreignIndex,proto3" json:"foreign_index,omitempty"`           // the index at the last restore of another cluster's snapshot. Schema 12.
+	Lineage               []*Leadership          `protobuf:"bytes,33,rep,name=lineage,proto3" json:"lineage,omitempty"`                                          // the oldest first. Schema 12.
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -631,6 +632,66 @@ func (x *StateRecord) GetForeignIndex() uint64 {
 	return 0
 }
 
+func (x *StateRecord) GetLineage() []*Leadership {
+	if x != nil {
+		return x.Lineage
+	}
+	return nil
+}
+
+// Leadership is one term of one process as the leader, or its part after a restore.
+type Leadership struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint32                 `protobuf:"fixed32,1,opt,name=id,proto3" json:"id,omitempty"`
+	FirstIndex    uint64                 `protobuf:"varint,2,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"` // the index after that of the last command before it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Leadership) Reset() {
+	*x = Leadership{}
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Leadership) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Leadership) ProtoMessage() {}
+
+func (x *Leadership) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Leadership.ProtoReflect.Descriptor instead.
+func (*Leadership) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Leadership) GetId() uint32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Leadership) GetFirstIndex() uint64 {
+	if x != nil {
+		return x.FirstIndex
+	}
+	return 0
+}
+
 // MembershipKey is a random key by which replicas prove that they are members.
 type MembershipKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -642,7 +703,7 @@ type MembershipKey struct {
 
 func (x *MembershipKey) Reset() {
 	*x = MembershipKey{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -654,7 +715,7 @@ func (x *MembershipKey) String() string {
 func (*MembershipKey) ProtoMessage() {}
 
 func (x *MembershipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -667,7 +728,7 @@ func (x *MembershipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipKey.ProtoReflect.Descriptor instead.
 func (*MembershipKey) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MembershipKey) GetIndex() uint64 {
@@ -696,7 +757,7 @@ type UnlinkedGroupRecord struct {
 
 func (x *UnlinkedGroupRecord) Reset() {
 	*x = UnlinkedGroupRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -708,7 +769,7 @@ func (x *UnlinkedGroupRecord) String() string {
 func (*UnlinkedGroupRecord) ProtoMessage() {}
 
 func (x *UnlinkedGroupRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -721,7 +782,7 @@ func (x *UnlinkedGroupRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlinkedGroupRecord.ProtoReflect.Descriptor instead.
 func (*UnlinkedGroupRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UnlinkedGroupRecord) GetGroup() string {
@@ -772,7 +833,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -784,7 +845,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -797,7 +858,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NodeRecord) GetNodeId() string {
@@ -1004,7 +1065,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1077,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1090,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SessionRecord) GetSession() *SessionName {
@@ -1146,7 +1207,7 @@ type LostSession struct {
 
 func (x *LostSession) Reset() {
 	*x = LostSession{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1219,7 @@ func (x *LostSession) String() string {
 func (*LostSession) ProtoMessage() {}
 
 func (x *LostSession) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1232,7 @@ func (x *LostSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostSession.ProtoReflect.Descriptor instead.
 func (*LostSession) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LostSession) GetSession() *SessionName {
@@ -1243,7 +1304,7 @@ type EvictionRecord struct {
 
 func (x *EvictionRecord) Reset() {
 	*x = EvictionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1255,7 +1316,7 @@ func (x *EvictionRecord) String() string {
 func (*EvictionRecord) ProtoMessage() {}
 
 func (x *EvictionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1268,7 +1329,7 @@ func (x *EvictionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictionRecord.ProtoReflect.Descriptor instead.
 func (*EvictionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *EvictionRecord) GetGroup() string {
@@ -1310,7 +1371,7 @@ type EvictionCountRecord struct {
 
 func (x *EvictionCountRecord) Reset() {
 	*x = EvictionCountRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1383,7 @@ func (x *EvictionCountRecord) String() string {
 func (*EvictionCountRecord) ProtoMessage() {}
 
 func (x *EvictionCountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1396,7 @@ func (x *EvictionCountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictionCountRecord.ProtoReflect.Descriptor instead.
 func (*EvictionCountRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *EvictionCountRecord) GetGroup() string {
@@ -1365,7 +1426,7 @@ type FailureRecord struct {
 
 func (x *FailureRecord) Reset() {
 	*x = FailureRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1438,7 @@ func (x *FailureRecord) String() string {
 func (*FailureRecord) ProtoMessage() {}
 
 func (x *FailureRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1451,7 @@ func (x *FailureRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureRecord.ProtoReflect.Descriptor instead.
 func (*FailureRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FailureRecord) GetLinkId() string {
@@ -1471,7 +1532,7 @@ type LinkRecord struct {
 
 func (x *LinkRecord) Reset() {
 	*x = LinkRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1544,7 @@ func (x *LinkRecord) String() string {
 func (*LinkRecord) ProtoMessage() {}
 
 func (x *LinkRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1557,7 @@ func (x *LinkRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRecord.ProtoReflect.Descriptor instead.
 func (*LinkRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LinkRecord) GetLinkId() string {
@@ -1760,7 +1821,7 @@ type NameRecord struct {
 
 func (x *NameRecord) Reset() {
 	*x = NameRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1772,7 +1833,7 @@ func (x *NameRecord) String() string {
 func (*NameRecord) ProtoMessage() {}
 
 func (x *NameRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1785,7 +1846,7 @@ func (x *NameRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameRecord.ProtoReflect.Descriptor instead.
 func (*NameRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NameRecord) GetName() *Name {
@@ -1847,7 +1908,7 @@ type AnnouncerRecord struct {
 
 func (x *AnnouncerRecord) Reset() {
 	*x = AnnouncerRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1859,7 +1920,7 @@ func (x *AnnouncerRecord) String() string {
 func (*AnnouncerRecord) ProtoMessage() {}
 
 func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1872,7 +1933,7 @@ func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnouncerRecord.ProtoReflect.Descriptor instead.
 func (*AnnouncerRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AnnouncerRecord) GetNodeId() string {
@@ -1954,7 +2015,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1966,7 +2027,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1979,7 +2040,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TombstoneRecord) GetName() *Name {
@@ -2048,7 +2109,7 @@ type EndedSessionRecord struct {
 
 func (x *EndedSessionRecord) Reset() {
 	*x = EndedSessionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2121,7 @@ func (x *EndedSessionRecord) String() string {
 func (*EndedSessionRecord) ProtoMessage() {}
 
 func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2134,7 @@ func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedSessionRecord.ProtoReflect.Descriptor instead.
 func (*EndedSessionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EndedSessionRecord) GetSession() *SessionName {
@@ -2101,7 +2162,7 @@ type SegmentRecord struct {
 
 func (x *SegmentRecord) Reset() {
 	*x = SegmentRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2113,7 +2174,7 @@ func (x *SegmentRecord) String() string {
 func (*SegmentRecord) ProtoMessage() {}
 
 func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2126,7 +2187,7 @@ func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRecord.ProtoReflect.Descriptor instead.
 func (*SegmentRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SegmentRecord) GetName() string {
@@ -2153,7 +2214,7 @@ type EdgeRecord struct {
 
 func (x *EdgeRecord) Reset() {
 	*x = EdgeRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2165,7 +2226,7 @@ func (x *EdgeRecord) String() string {
 func (*EdgeRecord) ProtoMessage() {}
 
 func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2178,7 +2239,7 @@ func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeRecord.ProtoReflect.Descriptor instead.
 func (*EdgeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EdgeRecord) GetGroupA() string {
@@ -2206,7 +2267,7 @@ type SecretRecord struct {
 
 func (x *SecretRecord) Reset() {
 	*x = SecretRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2279,7 @@ func (x *SecretRecord) String() string {
 func (*SecretRecord) ProtoMessage() {}
 
 func (x *SecretRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2292,7 @@ func (x *SecretRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretRecord.ProtoReflect.Descriptor instead.
 func (*SecretRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SecretRecord) GetSecret() *GroupSecret {
@@ -2260,7 +2321,7 @@ type TokenRecord struct {
 
 func (x *TokenRecord) Reset() {
 	*x = TokenRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2333,7 @@ func (x *TokenRecord) String() string {
 func (*TokenRecord) ProtoMessage() {}
 
 func (x *TokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2346,7 @@ func (x *TokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRecord.ProtoReflect.Descriptor instead.
 func (*TokenRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TokenRecord) GetHash() []byte {
@@ -2333,7 +2394,7 @@ type ReplicaRecord struct {
 
 func (x *ReplicaRecord) Reset() {
 	*x = ReplicaRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2345,7 +2406,7 @@ func (x *ReplicaRecord) String() string {
 func (*ReplicaRecord) ProtoMessage() {}
 
 func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2358,7 +2419,7 @@ func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaRecord.ProtoReflect.Descriptor instead.
 func (*ReplicaRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReplicaRecord) GetReplicaId() string {
@@ -2484,7 +2545,7 @@ type RequestRecord struct {
 
 func (x *RequestRecord) Reset() {
 	*x = RequestRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2557,7 @@ func (x *RequestRecord) String() string {
 func (*RequestRecord) ProtoMessage() {}
 
 func (x *RequestRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2570,7 @@ func (x *RequestRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestRecord.ProtoReflect.Descriptor instead.
 func (*RequestRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RequestRecord) GetRequestId() string {
@@ -2608,7 +2669,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x16\n" +
-	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xda\x04\n" +
+	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\x8b\x05\n" +
 	"\vStateRecord\x12(\n" +
 	"\x10clock_unix_nanos\x18\x01 \x01(\x03R\x0eclockUnixNanos\x12\x1f\n" +
 	"\vleader_term\x18\x02 \x01(\x04R\n" +
@@ -2625,7 +2686,13 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\vinvitations\x18\x15 \x03(\v2\x15.slimcp.v1.InvitationR\vinvitations\x123\n" +
 	"\n" +
 	"name_limit\x18\x1e \x01(\v2\x14.slimcp.v1.NameLimitR\tnameLimit\x12#\n" +
-	"\rforeign_index\x18  \x01(\x04R\fforeignIndex\";\n" +
+	"\rforeign_index\x18  \x01(\x04R\fforeignIndex\x12/\n" +
+	"\alineage\x18! \x03(\v2\x15.slimcp.v1.LeadershipR\alineage\"=\n" +
+	"\n" +
+	"Leadership\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\aR\x02id\x12\x1f\n" +
+	"\vfirst_index\x18\x02 \x01(\x04R\n" +
+	"firstIndex\";\n" +
 	"\rMembershipKey\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
@@ -2845,94 +2912,96 @@ func file_proto_slimcp_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_snapshot_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotHeader)(nil),      // 0: slimcp.v1.SnapshotHeader
 	(*SnapshotRecord)(nil),      // 1: slimcp.v1.SnapshotRecord
 	(*SnapshotTrailer)(nil),     // 2: slimcp.v1.SnapshotTrailer
 	(*StateRecord)(nil),         // 3: slimcp.v1.StateRecord
-	(*MembershipKey)(nil),       // 4: slimcp.v1.MembershipKey
-	(*UnlinkedGroupRecord)(nil), // 5: slimcp.v1.UnlinkedGroupRecord
-	(*NodeRecord)(nil),          // 6: slimcp.v1.NodeRecord
-	(*SessionRecord)(nil),       // 7: slimcp.v1.SessionRecord
-	(*LostSession)(nil),         // 8: slimcp.v1.LostSession
-	(*EvictionRecord)(nil),      // 9: slimcp.v1.EvictionRecord
-	(*EvictionCountRecord)(nil), // 10: slimcp.v1.EvictionCountRecord
-	(*FailureRecord)(nil),       // 11: slimcp.v1.FailureRecord
-	(*LinkRecord)(nil),          // 12: slimcp.v1.LinkRecord
-	(*NameRecord)(nil),          // 13: slimcp.v1.NameRecord
-	(*AnnouncerRecord)(nil),     // 14: slimcp.v1.AnnouncerRecord
-	(*TombstoneRecord)(nil),     // 15: slimcp.v1.TombstoneRecord
-	(*EndedSessionRecord)(nil),  // 16: slimcp.v1.EndedSessionRecord
-	(*SegmentRecord)(nil),       // 17: slimcp.v1.SegmentRecord
-	(*EdgeRecord)(nil),          // 18: slimcp.v1.EdgeRecord
-	(*SecretRecord)(nil),        // 19: slimcp.v1.SecretRecord
-	(*TokenRecord)(nil),         // 20: slimcp.v1.TokenRecord
-	(*ReplicaRecord)(nil),       // 21: slimcp.v1.ReplicaRecord
-	(*RequestRecord)(nil),       // 22: slimcp.v1.RequestRecord
-	(*FleetConfig)(nil),         // 23: slimcp.v1.FleetConfig
-	(*ChangeRecord)(nil),        // 24: slimcp.v1.ChangeRecord
-	(*RenderedSegments)(nil),    // 25: slimcp.v1.RenderedSegments
-	(*Lockout)(nil),             // 26: slimcp.v1.Lockout
-	(*Invitation)(nil),          // 27: slimcp.v1.Invitation
-	(*NameLimit)(nil),           // 28: slimcp.v1.NameLimit
-	(*ConnectionDetail)(nil),    // 29: slimcp.v1.ConnectionDetail
-	(*SiblingFaults)(nil),       // 30: slimcp.v1.SiblingFaults
-	(*RouteWait)(nil),           // 31: slimcp.v1.RouteWait
-	(AsideState)(0),             // 32: slimcp.v1.AsideState
-	(*SessionName)(nil),         // 33: slimcp.v1.SessionName
-	(LossReason)(0),             // 34: slimcp.v1.LossReason
-	(*Name)(nil),                // 35: slimcp.v1.Name
-	(AuthMethod)(0),             // 36: slimcp.v1.AuthMethod
-	(*GroupSecret)(nil),         // 37: slimcp.v1.GroupSecret
+	(*Leadership)(nil),          // 4: slimcp.v1.Leadership
+	(*MembershipKey)(nil),       // 5: slimcp.v1.MembershipKey
+	(*UnlinkedGroupRecord)(nil), // 6: slimcp.v1.UnlinkedGroupRecord
+	(*NodeRecord)(nil),          // 7: slimcp.v1.NodeRecord
+	(*SessionRecord)(nil),       // 8: slimcp.v1.SessionRecord
+	(*LostSession)(nil),         // 9: slimcp.v1.LostSession
+	(*EvictionRecord)(nil),      // 10: slimcp.v1.EvictionRecord
+	(*EvictionCountRecord)(nil), // 11: slimcp.v1.EvictionCountRecord
+	(*FailureRecord)(nil),       // 12: slimcp.v1.FailureRecord
+	(*LinkRecord)(nil),          // 13: slimcp.v1.LinkRecord
+	(*NameRecord)(nil),          // 14: slimcp.v1.NameRecord
+	(*AnnouncerRecord)(nil),     // 15: slimcp.v1.AnnouncerRecord
+	(*TombstoneRecord)(nil),     // 16: slimcp.v1.TombstoneRecord
+	(*EndedSessionRecord)(nil),  // 17: slimcp.v1.EndedSessionRecord
+	(*SegmentRecord)(nil),       // 18: slimcp.v1.SegmentRecord
+	(*EdgeRecord)(nil),          // 19: slimcp.v1.EdgeRecord
+	(*SecretRecord)(nil),        // 20: slimcp.v1.SecretRecord
+	(*TokenRecord)(nil),         // 21: slimcp.v1.TokenRecord
+	(*ReplicaRecord)(nil),       // 22: slimcp.v1.ReplicaRecord
+	(*RequestRecord)(nil),       // 23: slimcp.v1.RequestRecord
+	(*FleetConfig)(nil),         // 24: slimcp.v1.FleetConfig
+	(*ChangeRecord)(nil),        // 25: slimcp.v1.ChangeRecord
+	(*RenderedSegments)(nil),    // 26: slimcp.v1.RenderedSegments
+	(*Lockout)(nil),             // 27: slimcp.v1.Lockout
+	(*Invitation)(nil),          // 28: slimcp.v1.Invitation
+	(*NameLimit)(nil),           // 29: slimcp.v1.NameLimit
+	(*ConnectionDetail)(nil),    // 30: slimcp.v1.ConnectionDetail
+	(*SiblingFaults)(nil),       // 31: slimcp.v1.SiblingFaults
+	(*RouteWait)(nil),           // 32: slimcp.v1.RouteWait
+	(AsideState)(0),             // 33: slimcp.v1.AsideState
+	(*SessionName)(nil),         // 34: slimcp.v1.SessionName
+	(LossReason)(0),             // 35: slimcp.v1.LossReason
+	(*Name)(nil),                // 36: slimcp.v1.Name
+	(AuthMethod)(0),             // 37: slimcp.v1.AuthMethod
+	(*GroupSecret)(nil),         // 38: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
-	23, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
-	6,  // 2: slimcp.v1.SnapshotRecord.node:type_name -> slimcp.v1.NodeRecord
-	12, // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
-	13, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
-	15, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
-	16, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
-	17, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
-	19, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
-	20, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
-	21, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
-	22, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
-	5,  // 12: slimcp.v1.SnapshotRecord.unlinked_group:type_name -> slimcp.v1.UnlinkedGroupRecord
-	24, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
-	9,  // 14: slimcp.v1.SnapshotRecord.eviction:type_name -> slimcp.v1.EvictionRecord
-	10, // 15: slimcp.v1.SnapshotRecord.eviction_count:type_name -> slimcp.v1.EvictionCountRecord
-	25, // 16: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	4,  // 17: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
-	26, // 18: slimcp.v1.StateRecord.lockouts:type_name -> slimcp.v1.Lockout
-	27, // 19: slimcp.v1.StateRecord.invitations:type_name -> slimcp.v1.Invitation
-	28, // 20: slimcp.v1.StateRecord.name_limit:type_name -> slimcp.v1.NameLimit
-	7,  // 21: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
-	8,  // 22: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
-	29, // 23: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	11, // 24: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
-	30, // 25: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
-	31, // 26: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
-	32, // 27: slimcp.v1.NodeRecord.aside_state:type_name -> slimcp.v1.AsideState
-	33, // 28: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
-	29, // 29: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	33, // 30: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
-	34, // 31: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
-	35, // 32: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
-	36, // 33: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	35, // 34: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	14, // 35: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	35, // 36: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	33, // 37: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	18, // 38: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	37, // 39: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	33, // 40: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	41, // [41:41] is the sub-list for method output_type
-	41, // [41:41] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	24, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
+	7,  // 2: slimcp.v1.SnapshotRecord.node:type_name -> slimcp.v1.NodeRecord
+	13, // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
+	14, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
+	16, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
+	17, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
+	18, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
+	20, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
+	21, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
+	22, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
+	23, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
+	6,  // 12: slimcp.v1.SnapshotRecord.unlinked_group:type_name -> slimcp.v1.UnlinkedGroupRecord
+	25, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
+	10, // 14: slimcp.v1.SnapshotRecord.eviction:type_name -> slimcp.v1.EvictionRecord
+	11, // 15: slimcp.v1.SnapshotRecord.eviction_count:type_name -> slimcp.v1.EvictionCountRecord
+	26, // 16: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	5,  // 17: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
+	27, // 18: slimcp.v1.StateRecord.lockouts:type_name -> slimcp.v1.Lockout
+	28, // 19: slimcp.v1.StateRecord.invitations:type_name -> slimcp.v1.Invitation
+	29, // 20: slimcp.v1.StateRecord.name_limit:type_name -> slimcp.v1.NameLimit
+	4,  // 21: slimcp.v1.StateRecord.lineage:type_name -> slimcp.v1.Leadership
+	8,  // 22: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
+	9,  // 23: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
+	30, // 24: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	12, // 25: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
+	31, // 26: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	32, // 27: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
+	33, // 28: slimcp.v1.NodeRecord.aside_state:type_name -> slimcp.v1.AsideState
+	34, // 29: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
+	30, // 30: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	34, // 31: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
+	35, // 32: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
+	36, // 33: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
+	37, // 34: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
+	36, // 35: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	15, // 36: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	36, // 37: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	34, // 38: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	19, // 39: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	38, // 40: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	34, // 41: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }
@@ -2966,7 +3035,7 @@ func file_proto_slimcp_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_snapshot_proto_rawDesc), len(file_proto_slimcp_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

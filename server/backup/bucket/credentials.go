@@ -5,75 +5,102 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
+	"os/exec"
 	"strings"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/slim-cp/slim-cp/internal/config"
 )
 
-// Access says where a storage is, and how to prove oneself to it.
-type Access struct {
-	settings config.S3
-	// source is a single one, since the library's chain of sources hides their errors, and then sends
-	// unsigned requests.
-	source *credentials.Credentials
-	// hint says what to do if the source has no credentials.
-	hint string
+// Access returns where a storage is, and the present key for it.
+type Access func(context.Context) (config.S3, aws.Credentials, error)
+
+// ForReplica returns the access of a replica. Its file alone says where the state goes, and with which key.
+func ForReplica(file config.S3) Access {
+	return func(ctx context.Context) (config.S3, aws.Credentials, error) {
+		settings := file
+		if settings.Region = regionOf(settings); settings.Region != "" && !settings.PlatformIdentity {
+			key, err := keyOf(settings)
+			return settings, key, err
+		}
+		environment, err := loadEnvironment(ctx, settings)
+		if settings.Region = cmp.Or(settings.Region, environment.Region); !settings.PlatformIdentity {
+			key, err := keyOf(settings) // A broken profile does not matter, since the storage names its region too.
+			return settings, key, err
+		}
+		var key aws.Credentials
+		if err == nil {
+			key, err = retrieve(ctx, environment)
+		}
+		if err != nil {
+			err = fmt.Errorf("no credentials: check the identity of the pod or the machine: %w", err)
+		}
+		return settings, key, err
+	}
 }
 
-// FromConfig returns the access of a replica. It asks the platform only if the settings say so.
-func FromConfig(settings config.S3) Access {
-	if settings.PlatformIdentity {
-		return Access{settings: settings, source: credentials.NewIAM(""), hint: "check the identity of the pod or the machine"}
+// ForCommand returns the access of a command. The variables and profiles of Amazon's tools add what the
+// given settings lack. Their key comes first, since that of a replica may only write.
+func ForCommand(given config.S3) Access {
+	return func(ctx context.Context) (config.S3, aws.Credentials, error) {
+		settings := given
+		if (os.Getenv("AWS_ACCESS_KEY_ID") == "") != (os.Getenv("AWS_SECRET_ACCESS_KEY") == "") { // The library would go on to a profile.
+			return settings, aws.Credentials{}, errors.New("no credentials: set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither")
+		}
+		environment, err := loadEnvironment(ctx, settings)
+		if err != nil {
+			return settings, aws.Credentials{}, fmt.Errorf("the settings of Amazon's tools: %w", err)
+		}
+		settings.Endpoint, settings.CAFile = cmp.Or(settings.Endpoint, endpointIn(ctx, environment)), cmp.Or(settings.CAFile, caFileIn(environment))
+		settings.Region = cmp.Or(regionOf(settings), environment.Region)
+		key, err := retrieve(ctx, environment)
+		switch {
+		case errors.Is(err, errPlatform) && settings.AccessKeyID != "":
+			key, err = keyOf(settings)
+		case errors.Is(err, errPlatform):
+			err = fmt.Errorf("no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; %w", errPlatform)
+		case err != nil:
+			err = fmt.Errorf("no credentials: %w", err)
+		}
+		return settings, key, err
 	}
-	key := staticKey(settings.AccessKeyID.Reveal(), settings.SecretAccessKey.Reveal(), "")
-	return Access{settings: settings, source: key, hint: "check the key"}
 }
 
-// FromEnvironment returns the access of a command, from the variables and the profiles of Amazon's
-// tools. It never asks the platform.
-func FromEnvironment() Access {
-	access := Access{
-		settings: config.S3{
-			Endpoint: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")),
-			Region:   cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-			CAFile:   os.Getenv("AWS_CA_BUNDLE"),
-		},
-		source: credentials.NewFileAWSCredentials("", ""),
-		hint:   "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE",
+// regionOf returns the region that the settings or their endpoint name, or "".
+func regionOf(settings config.S3) string {
+	endpoint, err := parseEndpoint(settings.Endpoint)
+	if settings.Region != "" || err != nil {
+		return settings.Region
 	}
-	if id, secret := os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY"); id != "" || secret != "" {
-		access.source = staticKey(id, secret, os.Getenv("AWS_SESSION_TOKEN"))
-	}
-	return access
+	return s3utils.GetRegionFromURL(*endpoint)
 }
 
-// staticKey drops the white space around a key, such as the newline at the end of its file.
-func staticKey(id, secret, token string) *credentials.Credentials {
-	return credentials.NewStaticV4(strings.TrimSpace(id), strings.TrimSpace(secret), strings.TrimSpace(token))
-}
-
-// key returns the present key of the source.
-func (a Access) key(ctx context.Context, transport http.RoundTripper) (credentials.Value, error) {
-	key, err := a.source.GetWithContext(&credentials.CredContext{Client: &http.Client{Transport: transport}, Context: ctx})
-	if err == nil && (key.AccessKeyID == "" || key.SecretAccessKey == "") {
-		err = errors.New("a key needs an id and a secret")
-	}
-	if err != nil {
-		return key, fmt.Errorf("no credentials (%w): %s", withoutQuotedLine(err), a.hint)
+func keyOf(settings config.S3) (aws.Credentials, error) {
+	key := trimmed(aws.Credentials{AccessKeyID: settings.AccessKeyID.Reveal(), SecretAccessKey: settings.SecretAccessKey.Reveal()})
+	if !key.HasKeys() {
+		return key, errors.New("no credentials: a key needs an id and a secret")
 	}
 	return key, nil
 }
 
-// withoutQuotedLine replaces the errors in which the parser of profiles quotes a line, which may have a key.
-func withoutQuotedLine(err error) error {
-	for _, start := range []string{"key-value delimiter not found", "empty key name", "unclosed section", "missing closing key quote"} {
-		if strings.HasPrefix(err.Error(), start) {
-			return errors.New("a file of AWS profiles has a malformed line: " + start)
-		}
+// trimmed drops the white space around a key, such as the newline at the end of its file.
+func trimmed(key aws.Credentials) aws.Credentials {
+	for _, part := range []*string{&key.AccessKeyID, &key.SecretAccessKey, &key.SessionToken} {
+		*part = strings.TrimSpace(*part)
 	}
-	return err
+	return key
+}
+
+// retrieve returns the key that Amazon's library finds.
+func retrieve(ctx context.Context, environment aws.Config) (aws.Credentials, error) {
+	key, err := environment.Credentials.Retrieve(ctx)
+	// If the library cannot decode what a process has printed, its error quotes all of that, with any key.
+	if failed, ok := errors.AsType[*processcreds.ProviderError](err); ok && errors.Unwrap(failed.Err) != nil && !errors.As(failed.Err, new(*exec.ExitError)) {
+		err = errors.New("the profile's credential_process has not printed a key as JSON")
+	}
+	return trimmed(key), err
 }

@@ -3,10 +3,12 @@
 // It never deletes or changes an object, so a replica's key needs only the right to write. The name of an
 // object says what it holds:
 //
-//	PATH/CLUSTER/GENERATION-INDEX-TIME-HASH.snapshot
+//	PATH/CLUSTER/leader-LEADERSHIP-by-REPLICA/GENERATION-INDEX-TIME-HASH.snapshot
 //
-// The generation and the index give the order. The time is a replica's, and is only for people. The hash
-// is of the content, so a second write of a name brings the same bytes, and a download can be checked.
+// The leadership and the index place a state in the lineage of a later one, so no clock decides which is
+// the newest. The replica's id keeps two replicas from writing one name. The hash is of the content, so a
+// download can be checked.
 //
-// Only bucket.go and credentials.go import the library for S3.
+// Version 0.9.0 wrote no folder for the leadership. It takes such a folder for a cluster, and so does not
+// overlook the newer objects.
 package bucket

@@ -2,18 +2,22 @@ package bucket
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
-	"sort"
 	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// LongestUpload bounds one upload, from the moment of its snapshot. So a state can reach the storage
-// after a newer one, but by no more than this.
-const LongestUpload = 10 * time.Minute
-
-// usualUpload is by how much the order of two uploads may be off without any trouble, as when all
-// replicas upload at once. No cluster is recovered from a disk so fast.
-const usualUpload = 5 * time.Second
+const (
+	// maxHistories bounds the search in one cluster's objects. Two are enough to stop a command.
+	maxHistories = 100
+	// usualSkew is by how much the clocks of replicas differ without any trouble. No cluster is recovered
+	// from a disk so fast.
+	usualSkew = 5 * time.Second
+)
 
 // compareStates orders two objects of one history by the age of their states.
 func compareStates(a, b Object) int {
@@ -26,63 +30,86 @@ func compareStored(a, b Object) int {
 	return cmp.Or(a.Stored.Compare(b.Stored), compareStates(a, b), cmp.Compare(a.URL, b.URL))
 }
 
-// NewestOfEachHistory returns the newest object of each history, in the order in which they were stored.
+// NewestOfEachHistory returns the objects that no other continues, in the order in which they were stored.
 // It ignores the states that restores have replaced.
 //
-// Each cluster has at least one history. It has another each time that it went on from an old copy of
-// its disks, since its generation and index then went back:
+// Each cluster has at least one history. It has another each time that it went on from a disk that lacked
+// an uploaded change. Neither is the right one for certain, so only an operator can choose.
 //
-//	stored    generation  index
-//	09:00     3           900
-//	10:00     3           950    the newest of the first history
-//	10:30     2           410    recovered from an old disk
-//	11:30     2           460    the newest of the second
-//
-// Neither is the right one for certain, so only an operator can choose.
-func NewestOfEachHistory(objects []Object) (newest []Object) {
+// readLineage downloads an object, usually one for each history. If that fails, the error says so, and
+// the result may lack further histories of that cluster.
+func NewestOfEachHistory(objects []Object, readLineage func(Object) (fsm.Lineage, error)) (newest []Object, err error) {
 	byCluster := map[string][]Object{}
 	for _, object := range objects {
 		if !object.BeforeRestore {
 			byCluster[object.ClusterID] = append(byCluster[object.ClusterID], object)
 		}
 	}
-	for _, rest := range byCluster {
-		slices.SortFunc(rest, compareStored)
-		for len(rest) > 0 {
-			var last Object
-			last, rest = firstHistory(rest)
-			newest = append(newest, last)
+	for _, cluster := range slices.Sorted(maps.Keys(byCluster)) {
+		rest := byCluster[cluster]
+		slices.SortFunc(rest, func(a, b Object) int { // the newest first
+			return cmp.Or(compareStates(b, a), b.savedAt.Compare(a.savedAt), cmp.Compare(b.URL, a.URL))
+		})
+		for found := 0; len(rest) > 0 && found < maxHistories; found++ {
+			head := rest[0]
+			newest = append(newest, head)
+			var failure error
+			rest, failure = withoutPastOf(head, withoutLikelyPastOf(head, rest[1:]), readLineage)
+			err = errors.Join(err, failure)
 		}
 	}
 	slices.SortFunc(newest, compareStored)
-	return newest
+	return newest, err
 }
 
-// firstHistory returns the newest object of the first history among one cluster's objects, and the
-// objects of the later histories. The objects are in the order in which they were stored.
-func firstHistory(objects []Object) (newest Object, later []Object) {
-	var rising []Object // the objects that were the newest when they were stored
-	for i, object := range objects {
-		newer := sort.Search(len(rising), func(at int) bool { return compareStates(rising[at], object) > 0 })
-		switch {
-		case newer == len(rising):
-			rising = append(rising, object)
-		case !isLateUpload(object, rising[newer], rising[len(rising)-1], objects[i+1:]):
-			return rising[len(rising)-1], objects[i:]
+// withoutPastOf deletes the objects that the lineage of a state has. None has a later generation.
+func withoutPastOf(head Object, objects []Object, readLineage func(Object) (fsm.Lineage, error)) ([]Object, error) {
+	if head.leadership == 0 {
+		return objects, nil
+	}
+	objects = slices.DeleteFunc(objects, func(o Object) bool { return o.leadership == head.leadership && o.Index <= head.Index })
+	// A lineage is bounded. That of the oldest state in it reaches further back.
+	for from, mayBePast := head, func(o Object) bool { return o.leadership != 0 && o.Index <= head.Index }; slices.ContainsFunc(objects, mayBePast); {
+		lineage, err := readLineage(from)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", from.URL, err)
 		}
+		oldest := from
+		objects = slices.DeleteFunc(objects, func(o Object) bool {
+			isPast := o.Index <= from.Index && lineage.Continues(o.leadership, o.Index)
+			if isPast && o.Index < oldest.Index {
+				oldest = o
+			}
+			return isPast
+		})
+		if oldest == from {
+			break
+		}
+		from, mayBePast = oldest, func(o Object) bool { return o.leadership != 0 && !lineage.Reaches(o.Index) }
 	}
-	return rising[len(rising)-1], nil
+	return objects, nil
 }
 
-// isLateUpload reports whether an object was merely overtaken on its way. overtaker is the first object
-// with a newer state, newest has the newest state so far, and following are those that were stored later.
+// withoutLikelyPastOf deletes the objects without a lineage, as version 0.9.0 wrote them, whose names
+// leave no doubt that a state continues them. The objects are sorted, the newest first.
 //
-// A replica whose upload was overtaken brings a state that is new enough the next time. Until then its
-// object looks like the first upload after a recovery, and counts as one unless it has only just lost a race.
-func isLateUpload(object, overtaker, newest Object, following []Object) bool {
-	if object.Stored.Sub(overtaker.Stored) > LongestUpload {
-		return false
-	}
-	hasLostARace := object.Generation == newest.Generation && object.Stored.Sub(newest.Stored) <= usualUpload
-	return hasLostARace || slices.ContainsFunc(following, func(next Object) bool { return compareStates(next, newest) >= 0 })
+// Within a history the index never falls, not even with a restore, and neither does the time. So the time
+// never chooses an object, but it can raise a doubt:
+//
+//	saved    generation  index
+//	10:00    3           950    the newest of the first history
+//	10:30    2           410    recovered from an old disk
+//	11:30    2           460    the newest of the second
+func withoutLikelyPastOf(head Object, objects []Object) []Object {
+	reached := head.Index // the lowest index of the past so far
+	return slices.DeleteFunc(objects, func(o Object) bool {
+		if o.leadership != 0 {
+			return false
+		}
+		isPast := o.Index <= reached && o.savedAt.Sub(head.savedAt) <= usualSkew
+		if isPast {
+			reached = o.Index
+		}
+		return isPast
+	})
 }

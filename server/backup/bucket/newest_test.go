@@ -1,6 +1,8 @@
 package bucket
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -9,113 +11,171 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
-// timeline is the life of clusters whose replicas upload, with clocks that are wrong and uploads that take long.
+// timeline is the life of a cluster whose replicas upload. steps is the truth: all that has led to the state.
 type timeline struct {
-	t       *rapid.T
-	now     time.Time // by the storage's clock
-	state   fsm.SnapshotInfo
-	objects []Object
-	// newest is the newest state that each history has uploaded.
-	newest []fsm.SnapshotInfo
+	store    *fsm.Store
+	steps    []int
+	lastStep int
+	objects  []Object
+	uploads  map[string]uploaded // by the hash in the name
 }
 
-// upload uploads the present state, which arrives after a delay.
-func (l *timeline) upload(delay time.Duration, isBeforeRestore bool) {
-	clock := l.now.AddDate(rapid.IntRange(-30, 70).Draw(l.t, "years"), 0, 0)
-	object, ok := parseObject(ObjectURL("s3://backups/prod", fmt.Append(nil, len(l.objects)), l.state, clock, isBeforeRestore))
-	if !ok {
-		l.t.Fatalf("the name of %+v is not read", l.state)
+type uploaded struct {
+	steps   []int
+	lineage fsm.Lineage
+}
+
+// disk is a copy of a replica's disk.
+type disk struct {
+	content []byte
+	steps   []int
+}
+
+func newTimeline() *timeline {
+	l := &timeline{store: fsm.New(), uploads: map[string]uploaded{}}
+	l.apply(0, &slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.SchemaVersion}}})
+	l.elect()
+	return l
+}
+
+func (l *timeline) step() {
+	l.lastStep++
+	l.steps = append(slices.Clip(l.steps), l.lastStep)
+}
+
+// apply applies a command after some of Raft's own entries. The clock stands still.
+func (l *timeline) apply(gap uint64, command *slimcppb.Command) {
+	command.Generation, command.Term, command.TimeUnixNanos = l.store.View().Generation(), 2, 1
+	l.store.Apply(l.store.View().Index()+gap+1, 2, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})
+	l.step()
+}
+
+func (l *timeline) change() {
+	l.apply(0, &slimcppb.Command{Payload: &slimcppb.Command_Note{Note: &slimcppb.Note{}}})
+}
+
+func (l *timeline) elect() {
+	started := &slimcppb.LeaderStarted{Term: 2, ReplicaId: "cp-1", BootId: fmt.Sprint(l.lastStep)}
+	l.apply(2, &slimcppb.Command{Payload: &slimcppb.Command_LeaderStarted{LeaderStarted: started}})
+}
+
+func (l *timeline) copyDisk() disk {
+	var content bytes.Buffer
+	_ = l.store.View().Snapshot().Write(&content)
+	return disk{content.Bytes(), l.steps}
+}
+
+// restore does what a restore and a recovery do to a state.
+func (l *timeline) restore(file disk) {
+	var rewritten bytes.Buffer
+	must.Value(fsm.RewriteSnapshot(&rewritten, bytes.NewReader(file.content), l.store.View(), fsm.RestoreOptions{Now: time.Unix(0, int64(l.lastStep)), Own: true}))
+	must.Value(0, l.store.Restore(&rewritten))
+	l.step()
+}
+
+func (l *timeline) startFrom(old disk) {
+	must.Value(0, l.store.Restore(bytes.NewReader(old.content)))
+	l.steps = old.steps
+}
+
+func (l *timeline) upload(path string, savedAt, stored time.Time) {
+	info := l.store.View().Snapshot().Info()
+	object, _ := parseObject(ObjectURL(path, fmt.Append(nil, len(l.objects)), info, Origin{ReplicaID: "cp-1", At: savedAt}))
+	object.Stored = stored
+	l.objects, l.uploads[object.hash] = append(l.objects, object), uploaded{l.steps, info.Lineage}
+}
+
+func (l *timeline) readLineage(object Object) (fsm.Lineage, error) {
+	return l.uploads[object.hash].lineage, nil
+}
+
+// lastSteps returns the last step of each object's state, sorted.
+func (l *timeline) lastSteps(objects []Object) (last []int) {
+	for _, object := range objects {
+		steps := l.uploads[object.hash].steps
+		last = append(last, steps[len(steps)-1])
 	}
-	object.Stored = l.now.Add(delay).Truncate(time.Second)
-	l.objects = append(l.objects, object)
-	if !isBeforeRestore {
-		l.newest[len(l.newest)-1] = l.state
-	}
+	slices.Sort(last)
+	return last
 }
 
-func (l *timeline) duration(name string, most time.Duration) time.Duration {
-	return time.Duration(rapid.Int64Range(0, int64(most)).Draw(l.t, name))
-}
-
-// live lets one history go on for a while, and returns when all its uploads have arrived.
-func (l *timeline) live() {
-	l.newest = append(l.newest, fsm.SnapshotInfo{})
-	l.upload(0, false)
-	for range rapid.IntRange(0, 12).Draw(l.t, "uploads") {
-		l.now = l.now.Add(l.duration("pause", 2*LongestUpload))
-		l.state.Index += rapid.Uint64Range(0, 50).Draw(l.t, "changes")
-		delay := l.duration("delay", LongestUpload-time.Second)
-		l.upload(delay, false)
-		if rapid.IntRange(0, 4).Draw(l.t, "restore") == 0 {
-			l.upload(l.duration("retries", 24*time.Hour), true)
-			l.state.Generation++
-			l.upload(0, false)
-		}
-	}
-	l.now = l.now.Add(LongestUpload)
-	l.upload(0, false) // Each replica uploads again after an upload that a restore has overtaken.
-}
-
+// Replicas' clocks are wrong by years. Copies and moves give objects any path, and any time of the storage.
 func TestTheNewestStateOfEachHistoryIsFound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := &timeline{t: t, now: time.Unix(1e9, 0), state: fsm.SnapshotInfo{ClusterID: "m", Generation: 5, Index: 1e6}}
-		for history := range rapid.IntRange(1, 4).Draw(t, "histories") {
-			first := l.state
-			l.live()
-			l.now = l.now.Add(LongestUpload + time.Second)
-			switch rapid.IntRange(0, 2).Draw(t, "disaster") {
-			case 0: // The cluster is rebuilt.
-				id := fmt.Sprint(rapid.SampledFrom([]string{"a", "z"}).Draw(t, "id"), history)
-				l.state = fsm.SnapshotInfo{ClusterID: id, Generation: 5, Index: 1e6}
-			case 1: // All replicas start from old images.
-				l.state.Index = first.Index - 1
-			default: // It is recovered from a disk that has missed some restores.
-				l.state.Generation, l.state.Index = first.Generation-1, first.Index+1e4
-			}
+		l := newTimeline()
+		disks := []disk{l.copyDisk()}
+		anyDisk := func() disk { return disks[rapid.IntRange(0, len(disks)-1).Draw(t, "disk")] }
+		anyTime := func() time.Time { return time.Unix(rapid.Int64Range(0, 4e9).Draw(t, "time"), 0) }
+		upload := func(t *rapid.T) {
+			l.upload(rapid.SampledFrom([]string{"s3://b", "s3://b/prod", "s3://b/moved/prod"}).Draw(t, "path"), anyTime(), anyTime())
 		}
-		got := NewestOfEachHistory(rapid.Permutation(l.objects).Draw(t, "order"))
-		if !slices.EqualFunc(got, l.newest, func(object Object, want fsm.SnapshotInfo) bool {
-			hasState := object.Generation == want.Generation && object.Index == want.Index
-			return object.ClusterID == want.ClusterID && hasState && !object.BeforeRestore
-		}) {
-			t.Fatalf("got %+v, want %+v", got, l.newest)
+		t.Repeat(map[string]func(*rapid.T){
+			"change": func(*rapid.T) { l.change() }, "elect": func(*rapid.T) { l.elect() },
+			"upload": upload, "upload again": upload,
+			"copy the disk":     func(*rapid.T) { disks = append(disks, l.copyDisk()) },
+			"restore":           func(*rapid.T) { l.restore(anyDisk()) },
+			"start from images": func(*rapid.T) { l.startFrom(anyDisk()); l.elect() },
+			"recover":           func(*rapid.T) { l.startFrom(anyDisk()); l.restore(l.copyDisk()) },
+		})
+		heads := slices.DeleteFunc(slices.Clone(l.objects), func(object Object) bool {
+			return slices.ContainsFunc(l.objects, func(other Object) bool {
+				own, others := l.uploads[object.hash].steps, l.uploads[other.hash].steps
+				return len(own) < len(others) && slices.Equal(own, others[:len(own)])
+			})
+		})
+		got, err := NewestOfEachHistory(rapid.Permutation(l.objects).Draw(t, "order"), l.readLineage)
+		if want := slices.Compact(l.lastSteps(heads)); err != nil || !slices.Equal(l.lastSteps(got), want) {
+			t.Fatalf("the newest states end with the steps %v, want %v; %v", l.lastSteps(got), want, err)
 		}
 	})
 }
 
-func TestALowerGenerationAtTheEndIsAnotherHistoryAtOnce(t *testing.T) {
-	at := func(seconds int64, generation, index uint64) Object {
-		return Object{ClusterID: "c", Generation: generation, Index: index, Stored: time.Unix(seconds, 0)}
+func TestAHistoryMayHaveMoreElectionsThanALineage(t *testing.T) {
+	l := newTimeline()
+	for i := range 1000 {
+		if l.elect(); i%100 == 0 {
+			l.upload("s3://b", time.Time{}, time.Time{})
+		}
 	}
-	restored, late, again := at(0, 3, 900), at(2, 2, 890), at(7, 3, 901)
-	if got := NewestOfEachHistory([]Object{restored, late}); !slices.Equal(got, []Object{restored, late}) {
-		t.Errorf("right after a recovery: %v", got)
+	downloads := 0
+	got, err := NewestOfEachHistory(slices.Clone(l.objects), func(object Object) (fsm.Lineage, error) {
+		downloads++
+		return l.readLineage(object)
+	})
+	if err != nil || !slices.Equal(got, l.objects[9:]) || downloads != 5 {
+		t.Errorf("after %d downloads the newest are %v, %v", downloads, got, err)
 	}
-	if got := NewestOfEachHistory([]Object{restored, late, again}); !slices.Equal(got, []Object{again}) {
-		t.Errorf("after the late replica's next upload: %v", got)
+	got, err = NewestOfEachHistory(l.objects, func(Object) (fsm.Lineage, error) { return nil, ErrDamaged })
+	if !errors.Is(err, ErrDamaged) || !slices.Equal(got, l.objects[9:]) {
+		t.Errorf("without a download the newest are %v, %v", got, err)
 	}
 }
 
-// An operator restores the wrong file, and minutes later recovers from yesterday's disk. Both make generation 2.
-func TestALowerIndexAtTheEndIsAnotherHistoryUnlessItHasJustLostARace(t *testing.T) {
-	at := func(after time.Duration, index uint64) Object {
-		return Object{ClusterID: "c", Generation: 2, Index: index, Stored: time.Unix(0, 0).Add(after)}
+func TestTheNamesOfAnOlderVersionLeaveNoDoubtUnsaid(t *testing.T) {
+	at := func(seconds, generation, index int) Object {
+		savedAt := time.Unix(int64(seconds), 0).UTC().Format(timeLayout)
+		object, _ := parseObject(fmt.Sprintf("s3://b/c/%06d-%012d-%s-%016x.snapshot", generation, index, savedAt, index))
+		return object
 	}
-	first, last := at(0, 900), at(time.Minute, 950)
-	raced, recovered := at(time.Minute+5*time.Second, 940), at(3*time.Minute, 410)
-	for name, c := range map[string]struct{ objects, want []Object }{
-		"two replicas upload at once": {[]Object{first, last, raced}, []Object{last}},
-		"a recovery":                  {[]Object{first, last, recovered}, []Object{last, recovered}},
-		"a slow upload, and the next": {[]Object{first, last, recovered, at(time.Hour, 950)}, []Object{at(time.Hour, 950)}},
-		"a recovery that has gone on": {[]Object{first, last, recovered, at(4*time.Minute, 420)}, []Object{last, at(4*time.Minute, 420)}},
-		"a recovery that has got past": {
-			[]Object{first, last, at(11*time.Minute, 410), at(time.Hour, 990)}, []Object{last, at(time.Hour, 990)},
-		},
+	upgraded := at(9000, 2, 990)
+	upgraded.leadership = 1
+	const hour = 3600
+	for name, c := range map[string]struct{ past, newest []Object }{
+		"a restore":                     {[]Object{at(0, 1, 900), at(hour, 2, 900)}, []Object{at(2*hour, 2, 950)}},
+		"clocks that differ a little":   {[]Object{at(5, 1, 940)}, []Object{at(0, 1, 950)}},
+		"an upgrade":                    {[]Object{at(0, 1, 900), at(hour, 2, 950)}, []Object{upgraded}},
+		"images":                        {[]Object{at(0, 2, 900), at(100, 2, 410)}, []Object{at(200, 2, 420), at(60, 2, 950)}},
+		"a disk of an older generation": {[]Object{at(0, 3, 900), at(2*hour, 2, 410)}, []Object{at(3*hour, 2, 460), at(hour, 3, 950)}},
+		"a disk of the same generation": {[]Object{at(0, 1, 400)}, []Object{at(hour, 1, 950), at(2*hour, 2, 410)}},
+		"a recovery that has got past":  {[]Object{at(2*hour, 2, 410)}, []Object{at(hour, 1, 950), at(3*hour, 2, 990)}},
+		"a clock that is far ahead":     {[]Object{at(99*hour, 1, 900), at(0, 1, 901)}, []Object{at(100*hour, 1, 940), at(hour, 1, 950)}},
 	} {
-		if got := NewestOfEachHistory(c.objects); !slices.Equal(got, c.want) {
-			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		if got, err := NewestOfEachHistory(slices.Concat(c.past, c.newest), nil); err != nil || !slices.Equal(got, c.newest) {
+			t.Errorf("%s: got %v, %v; want %v", name, got, err, c.newest)
 		}
 	}
 }

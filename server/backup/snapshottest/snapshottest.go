@@ -23,16 +23,24 @@ func NewBusyReplica(clusterID string) BusyReplica {
 	return r
 }
 
+// ReplicaID returns the same id for every BusyReplica.
+func (BusyReplica) ReplicaID() string { return "cp-1-0000000a" }
+
 // Commit applies a command as the next entry of the log.
 func (r BusyReplica) Commit(command *slimcppb.Command) {
 	command.Generation, command.TimeUnixNanos = 1, time.Now().UnixNano()
 	r.Apply(r.View().Index()+1, 2, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})
 }
 
-// SaveSnapshot adds a segment, and writes the state.
+// RegisterNode changes the state, but nothing that operators set.
+func (r BusyReplica) RegisterNode() {
+	name, session := fmt.Sprint("n", r.View().Index()), &slimcppb.SessionName{ReplicaId: "cp-1", BootId: "b", Counter: r.View().Index()}
+	r.Commit(&slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{Session: session, Node: name, Group: name}}})
+}
+
+// SaveSnapshot registers a node, and writes the state.
 func (r BusyReplica) SaveSnapshot(_ context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
-	segment := &slimcppb.AddSegment{Name: fmt.Sprint("s", r.View().Index())}
-	r.Commit(&slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: segment}})
+	r.RegisterNode()
 	return fsm.SnapshotInfo{}, r.View().Snapshot().Write(w)
 }
 

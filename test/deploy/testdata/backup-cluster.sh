@@ -64,11 +64,15 @@ status_has() {
 # newest_has TEXT checks what "snapshot inspect" says of the bucket's newest state.
 newest_has() { prints "$1" slim-cp snapshot inspect s3://my-bucket/prod; }
 
-for name in cp-1 cp-2 cp-3; do
-  mkdir -p machines/$name/etc/slim-cp
-  scp replicas/$name/* root@$name.example.org:/etc/slim-cp/
-done
-on_each_replica systemctl start
+start_new_machines() {
+  for name in cp-1 cp-2 cp-3; do
+    mkdir -p machines/$name/etc/slim-cp
+    scp replicas/$name/* root@$name.example.org:/etc/slim-cp/
+  done
+  on_each_replica systemctl start
+}
+
+start_new_machines
 slim-cp cluster status --wait --expect-replicas 3
 add_group berlin
 use_key FIRST

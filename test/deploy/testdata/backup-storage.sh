@@ -53,5 +53,5 @@ refuses() {
   return 1
 }
 
-await rclone mkdir --low-level-retries 1 --retries 1 \
-  ":s3,provider=Other,endpoint='https://s3.example.org',access_key_id=owner,secret_access_key=owner:my-bucket"
+owner=":s3,provider=Other,endpoint='https://s3.example.org',access_key_id=owner,secret_access_key=owner"
+await rclone mkdir --low-level-retries 1 --retries 1 "$owner:my-bucket"

@@ -30,9 +30,10 @@ const pageSize = 3
 type Storage struct {
 	*httptest.Server
 
-	mu       sync.Mutex
-	objects  map[string]object // by BUCKET/KEY
-	override http.HandlerFunc
+	mu      sync.Mutex
+	objects map[string]object // by BUCKET/KEY
+	// intercept reports whether it has answered a request.
+	intercept func(http.ResponseWriter, *http.Request) bool
 }
 
 type object struct {
@@ -62,7 +63,8 @@ func (s *Storage) SetEnvironment(tb testing.TB) {
 	for name, value := range map[string]string{
 		"AWS_ENDPOINT_URL": s.URL, "AWS_ACCESS_KEY_ID": KeyID, "AWS_SECRET_ACCESS_KEY": Secret,
 		"AWS_ENDPOINT_URL_S3": "", "AWS_SESSION_TOKEN": "", "AWS_CA_BUNDLE": "", "AWS_PROFILE": "", "AWS_REGION": "",
-		"AWS_SHARED_CREDENTIALS_FILE": "/dev/null", "AWS_CONFIG_FILE": "/dev/null",
+		"AWS_SHARED_CREDENTIALS_FILE": "/dev/null", "AWS_CONFIG_FILE": "/dev/null", "AWS_DEFAULT_REGION": "",
+		"AWS_EC2_METADATA_DISABLED": "true",
 	} {
 		tb.Setenv(name, value)
 	}
@@ -70,9 +72,19 @@ func (s *Storage) SetEnvironment(tb testing.TB) {
 
 // Override lets a handler answer all requests, or with nil the storage again.
 func (s *Storage) Override(handler http.HandlerFunc) {
+	s.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+		if handler != nil {
+			handler(w, r)
+		}
+		return handler != nil
+	})
+}
+
+// Intercept shows each request to a function first, which reports whether it has answered.
+func (s *Storage) Intercept(intercept func(http.ResponseWriter, *http.Request) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.override = handler
+	s.intercept = intercept
 }
 
 // Store stores an object under its URL, as if that had happened at some time.
@@ -111,12 +123,11 @@ func Refuse(w http.ResponseWriter, status int, code, message string) {
 
 func (s *Storage) serve(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
-	path, override := strings.Trim(r.URL.Path, "/"), s.override
+	path, intercept := strings.Trim(r.URL.Path, "/"), s.intercept
 	found, exists := s.objects[path]
 	s.mu.Unlock()
 	switch {
-	case override != nil:
-		override(w, r)
+	case intercept != nil && intercept(w, r):
 	case !strings.Contains(r.Header.Get("Authorization"), "Credential="+KeyID+"/"):
 		Refuse(w, http.StatusForbidden, "InvalidAccessKeyId", "no key fits "+r.Header.Get("Authorization"))
 	case r.Method == http.MethodPut:

@@ -27,7 +27,10 @@ spec:
   template:
     metadata:
       labels: {{ merge (dict) $selector (.Values.podLabels | default dict) | include "slim-cp.texts" }}
-      annotations: {{ merge (dict "checksum/config" (include "slim-cp.config" . | sha256sum)) (.Values.podAnnotations | default dict) | include "slim-cp.texts" }}
+      {{- $checksums := dict "checksum/config" (include "slim-cp.config" . | sha256sum) }}
+      {{- /* A platform gives the role of a service account only to new pods. */}}
+      {{- with .Values.serviceAccount.annotations }}{{ $_ := set $checksums "checksum/service-account" (toJson . | sha256sum) }}{{ end }}
+      annotations: {{ merge $checksums (.Values.podAnnotations | default dict) | include "slim-cp.texts" }}
     spec: {{- include "slim-cp.pod" . | nindent 6 }}
   {{- with $claims }}
   volumeClaimTemplates:

@@ -1,0 +1,131 @@
+package bucket_test
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/server/backup/bucket"
+	"github.com/slim-cp/slim-cp/test/rig/must"
+	"github.com/slim-cp/slim-cp/test/rig/s3stub"
+)
+
+// The variable takes the place of the metadata address, which no test may ask.
+func TestThePlatformIsAskedOnlyIfTheFileSaysSo(t *testing.T) {
+	stub, platform := s3stub.New(t), s3stub.New(t)
+	stub.Start()
+	platform.Start()
+	asked := make(chan struct{}, 10)
+	platform.Override(func(w http.ResponseWriter, _ *http.Request) {
+		asked <- struct{}{}
+		fmt.Fprintf(w, `{"AccessKeyId": %q, "SecretAccessKey": "s", "Token": "t", "Expiration": "2999-01-01T00:00:00Z"}`, s3stub.KeyID)
+	})
+	stub.SetEnvironment(t)
+	for name, value := range map[string]string{
+		"AWS_CONTAINER_CREDENTIALS_FULL_URI": platform.URL, "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "", "AWS_WEB_IDENTITY_TOKEN_FILE": "",
+		"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "",
+	} {
+		t.Setenv(name, value)
+	}
+	for _, access := range []bucket.Access{bucket.ForCommand(config.S3{}), bucket.ForReplica(config.S3{Endpoint: stub.URL})} {
+		if _, err := bucket.Open(t.Context(), access); err == nil || !strings.Contains(err.Error(), "no credentials") || len(asked) > 0 {
+			t.Errorf("without a key: %v, and the platform was asked %d times", err, len(asked))
+		}
+	}
+	storage := open(t, bucket.ForReplica(config.S3{Endpoint: stub.URL, PlatformIdentity: true}))
+	if _, err := storage.List(t.Context(), "s3://backups", false); err != nil || len(asked) != 1 {
+		t.Errorf("with the platform's identity: %v, and it was asked %d times", err, len(asked))
+	}
+}
+
+// withProfiles leaves a command only a file of profiles.
+func withProfiles(t *testing.T, content string) *s3stub.Storage {
+	t.Helper()
+	stub, _ := started(t)
+	stub.SetEnvironment(t)
+	file := filepath.Join(t.TempDir(), "config")
+	must.Succeed(t, os.WriteFile(file, []byte(content), 0o600))
+	for name, value := range map[string]string{"AWS_CONFIG_FILE": file, "AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": ""} {
+		t.Setenv(name, value)
+	}
+	return stub
+}
+
+func TestACommandTakesTheKeyOfAProfile(t *testing.T) {
+	const answer = `{"Version": 1, "AccessKeyId": "id", "SecretAccessKey": "a#b"}`
+	for _, profile := range []string{
+		"[default]\naws_access_key_id = id\naws_secret_access_key = a#b\n",
+		"\ufeff[default]\r\nAWS_ACCESS_KEY_ID=id\r\nAWS_SECRET_ACCESS_KEY=a#b",
+		"[default]\ncredential_process = echo '" + answer + "'\n",
+		"[default]\nrole_arn = arn:aws:iam::1:role/r\nsource_profile = own\n[profile own]\naws_access_key_id = own\naws_secret_access_key = s\n",
+	} {
+		withProfiles(t, profile).Override(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "text/xml")
+			fmt.Fprint(w, "<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>a#b</SecretAccessKey>"+
+				"<SessionToken>t</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleResult></AssumeRoleResponse>")
+		})
+		_, key, err := bucket.ForCommand(config.S3{AccessKeyID: "of-a-replica", SecretAccessKey: "s"})(t.Context())
+		if err != nil || key.AccessKeyID != "id" || key.SecretAccessKey != "a#b" {
+			t.Errorf("%q gives the key %q, %v", profile, key.AccessKeyID, err)
+		}
+	}
+}
+
+func TestACommandTakesAReplicasKeyIfItHasNoOther(t *testing.T) {
+	stub := withProfiles(t, "")
+	must.Value(open(t, bucket.ForCommand(accessTo(stub))).List(t.Context(), "s3://backups", false))
+	t.Setenv("AWS_ACCESS_KEY_ID", "half")
+	_, err := bucket.Open(t.Context(), bucket.ForCommand(accessTo(stub)))
+	wantError(t, err, "set both")
+}
+
+func TestTheRegionHasItsSourcesInOrder(t *testing.T) {
+	withProfiles(t, "[default]\nregion = of-profile\n")
+	settings := config.S3{AccessKeyID: "id", SecretAccessKey: "s"}
+	want := func(region string) {
+		t.Helper()
+		for _, access := range []bucket.Access{bucket.ForReplica(settings), bucket.ForCommand(settings)} {
+			if found, _, err := access(t.Context()); err != nil || found.Region != region {
+				t.Errorf("the region is %q, want %q; %v", found.Region, region, err)
+			}
+		}
+	}
+	want("of-profile")
+	t.Setenv("AWS_REGION", "of-variable")
+	want("of-variable")
+	settings.Endpoint = "https://s3.dualstack.eu-west-3.amazonaws.com" // No request is made.
+	want("eu-west-3")
+	settings.Region = "of-setting"
+	want("of-setting")
+}
+
+func TestOnlyACommandTakesTheEndpointOfItsEnvironment(t *testing.T) {
+	withProfiles(t, "[default]\nendpoint_url = http://127.0.0.2\n")
+	t.Setenv("AWS_ENDPOINT_URL", "")
+	settings := config.S3{AccessKeyID: "id", SecretAccessKey: "s"}
+	ofCommand, _, _ := bucket.ForCommand(settings)(t.Context())
+	if ofReplica, _, _ := bucket.ForReplica(settings)(t.Context()); ofCommand.Endpoint != "http://127.0.0.2" || ofReplica.Endpoint != "" {
+		t.Errorf("a command has %q, and a replica %q", ofCommand.Endpoint, ofReplica.Endpoint)
+	}
+	for _, endpoint := range []string{"127.0.0.1:9000", "ftp://127.0.0.1", "http://user:password@127.0.0.1", "http://127.0.0.1/backups"} {
+		t.Setenv("AWS_ENDPOINT_URL_S3", endpoint)
+		_, err := bucket.Open(t.Context(), bucket.ForCommand(settings))
+		wantError(t, err, "HOST[:PORT]")
+	}
+}
+
+func TestAnErrorDoesNotQuoteTheKeyOfAProfile(t *testing.T) {
+	for _, line := range []string{
+		"aws_secret_access_key %s", "= %s", "[%s", `aws_secret_access_key = """%s`,
+		"credential_process = echo %s", `credential_process = echo '{"Version": "%s"}'`, `credential_process = echo '{"Expiration": "%s"}'`,
+	} {
+		withProfiles(t, fmt.Sprintf("[default]\n"+line+"\n", s3stub.Secret))
+		if _, err := bucket.Open(t.Context(), bucket.ForCommand(config.S3{})); err == nil || strings.Contains(err.Error(), s3stub.Secret) {
+			t.Errorf("the line %q gives %v", line, err)
+		}
+	}
+}

@@ -1,0 +1,168 @@
+package bucket
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
+	"github.com/aws/aws-sdk-go-v2/feature/ec2/imds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
+	"github.com/aws/smithy-go/logging"
+	"github.com/aws/smithy-go/middleware"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
+)
+
+// errPlatform ends the library's search for a key where it would ask a cloud's metadata address.
+var errPlatform = errors.New("the role of a pod or a machine needs a replica's file with platform_identity: true")
+
+// noPlatform takes the place of the library's clients of the metadata addresses.
+type noPlatform struct{}
+
+func (noPlatform) Do(*http.Request) (*http.Response, error) { return nil, errPlatform }
+
+func (noPlatform) GetMetadata(context.Context, *imds.GetMetadataInput, ...func(*imds.Options)) (*imds.GetMetadataOutput, error) {
+	return nil, errPlatform
+}
+
+// roleClient assumes a role at the endpoint for all services, as Amazon's command line does. The library
+// makes its own client before it has read that endpoint, and would ask Amazon.
+type roleClient struct {
+	stscreds.AssumeRoleAPIClient
+	environment *aws.Config
+}
+
+func (c roleClient) AssumeRole(ctx context.Context, role *sts.AssumeRoleInput, options ...func(*sts.Options)) (*sts.AssumeRoleOutput, error) {
+	return c.AssumeRoleAPIClient.AssumeRole(ctx, role, append(options, func(o *sts.Options) {
+		o.BaseEndpoint = cmp.Or(o.BaseEndpoint, c.environment.BaseEndpoint)
+	})...)
+}
+
+// loadEnvironment lets Amazon's library read its variables and profiles.
+func loadEnvironment(ctx context.Context, settings config.S3) (loaded aws.Config, err error) {
+	profiles, removeCopy, err := asUTF8(ctx, cmp.Or(os.Getenv("AWS_CONFIG_FILE"), awsconfig.DefaultSharedConfigFilename()))
+	if err != nil {
+		return aws.Config{}, err
+	}
+	defer removeCopy()
+	keys, removeCopy, err := asUTF8(ctx, cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), awsconfig.DefaultSharedCredentialsFilename()))
+	if err != nil {
+		return aws.Config{}, err
+	}
+	defer removeCopy()
+	authorities, err := environmentAuthorities(ctx)
+	if err != nil {
+		return aws.Config{}, err
+	}
+	return awsconfig.LoadDefaultConfig(ctx, func(o *awsconfig.LoadOptions) error {
+		o.SharedConfigFiles, o.SharedCredentialsFiles, o.CustomCABundle = []string{profiles}, []string{keys}, authorities
+		o.Region, o.DefaultRegion, o.Logger = regionOf(settings), defaultRegion, logging.Nop{}
+		o.DefaultsModeOptions.Mode = aws.DefaultsModeStandard // The mode "auto" asks the metadata address.
+		o.APIOptions = []func(*middleware.Stack) error{boundAnswers}
+		o.AssumeRoleCredentialOptions = func(role *stscreds.AssumeRoleOptions) {
+			role.TokenProvider, role.Client = askForMFACode, roleClient{role.Client, &loaded}
+		}
+		if !settings.PlatformIdentity {
+			o.EC2RoleCredentialOptions = func(machine *ec2rolecreds.Options) { machine.Client = noPlatform{} }
+			o.EndpointCredentialOptions = func(pod *endpointcreds.Options) { pod.HTTPClient, pod.Retryer = noPlatform{}, aws.NopRetryer{} }
+		}
+		return nil
+	})
+}
+
+// asUTF8 returns the path of a file of profiles, or of a private copy without a byte order mark. The
+// library would overlook the first profile, and reads only paths.
+func asUTF8(ctx context.Context, path string) (readable string, removeCopy func(), err error) {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return path, func() {}, nil //nolint:nilerr // The library takes a missing file for an empty one.
+	}
+	content, err := input.Read(ctx, path, input.Settings)
+	if err != nil {
+		return "", nil, err
+	}
+	decoded, err := input.DecodeCredential(content)
+	if err != nil || bytes.Equal(decoded, content) {
+		return path, func() {}, err
+	}
+	file, err := os.CreateTemp("", "slim-cp-profiles-")
+	if err != nil {
+		return "", nil, err
+	}
+	removeCopy = func() { _ = os.Remove(file.Name()) }
+	_, err = file.Write(decoded)
+	if err = errors.Join(err, file.Close()); err != nil {
+		removeCopy()
+	}
+	return file.Name(), removeCopy, err
+}
+
+// environmentAuthorities returns the CAs of AWS_CA_BUNDLE as plain PEM, or nil if it is not set.
+func environmentAuthorities(ctx context.Context) (io.Reader, error) {
+	path := os.Getenv("AWS_CA_BUNDLE")
+	if path == "" {
+		return nil, nil //nolint:nilnil // The library takes nil for none.
+	}
+	authorities, err := input.ReadCertificates(ctx, path)
+	if len(authorities) == 0 {
+		return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
+	}
+	var text []byte
+	for _, authority := range authorities {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authority.Raw})...)
+	}
+	return bytes.NewReader(text), nil
+}
+
+// boundAnswers bounds what the library reads from the services that hand out keys.
+func boundAnswers(stack *middleware.Stack) error {
+	bound := func(ctx context.Context, in middleware.DeserializeInput, next middleware.DeserializeHandler) (middleware.DeserializeOutput, middleware.Metadata, error) {
+		out, metadata, err := next.HandleDeserialize(ctx, in)
+		if answer, ok := out.RawResponse.(*smithyhttp.Response); ok && answer.Body != nil {
+			answer.Body = http.MaxBytesReader(nil, answer.Body, maxAnswerBytes)
+		}
+		return out, metadata, err
+	}
+	return stack.Deserialize.Add(middleware.DeserializeMiddlewareFunc("BoundAnswers", bound), middleware.After)
+}
+
+// askForMFACode asks on standard error. The library's own prompt would become part of a command's output.
+func askForMFACode() (code string, err error) {
+	fmt.Fprint(os.Stderr, "MFA code of the profile: ")
+	if _, err := fmt.Scanln(&code); err != nil {
+		return "", fmt.Errorf("the profile needs an MFA code on standard input: %w", err)
+	}
+	return code, nil
+}
+
+// endpointIn returns the endpoint of S3 in the variables, or else in the profile, or "".
+func endpointIn(ctx context.Context, environment aws.Config) string {
+	ofProfile, _, _ := profileIn(environment).GetServiceBaseEndpoint(ctx, "S3") // It only looks into a map.
+	return cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), ofProfile, aws.ToString(environment.BaseEndpoint))
+}
+
+// caFileIn returns the file of CAs in the variables, or else in the profile, or "".
+func caFileIn(environment aws.Config) string {
+	return cmp.Or(os.Getenv("AWS_CA_BUNDLE"), profileIn(environment).CustomCABundle)
+}
+
+func profileIn(environment aws.Config) awsconfig.SharedConfig {
+	for _, source := range environment.ConfigSources {
+		if profile, ok := source.(awsconfig.SharedConfig); ok {
+			return profile
+		}
+	}
+	return awsconfig.SharedConfig{}
+}

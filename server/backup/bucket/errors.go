@@ -1,0 +1,55 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/slim-cp/slim-cp/internal/text/shorten"
+)
+
+// maxReasonBytes bounds the text of a storage's error.
+const maxReasonBytes = 600
+
+// Error is why a request has failed. It wraps nothing, since a storage may repeat the request's key.
+type Error struct {
+	// IsMissing is true if the storage has no object of that name.
+	IsMissing bool
+	reason    string
+}
+
+func (e *Error) Error() string { return e.reason }
+
+// explain turns an error into one line with the storage's code and reason. It returns nil for nil.
+func (s *Storage) explain(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	if failed, ok := err.(*url.Error); ok { //nolint:errorlint // What wraps it has the cause, such as a role.
+		err = failed.Err // without the request's URL, which would fill the line
+	}
+	text, code := err.Error(), minio.ToErrorResponse(err).Code
+	switch {
+	case code != "" && code != text:
+		text = code + ": " + text
+	case code == "" && s.client != nil && errors.Is(ctx.Err(), context.DeadlineExceeded):
+		text = "the storage has not answered in time"
+	}
+	for _, secret := range []string{s.key.SessionToken, s.key.SecretAccessKey, s.key.AccessKeyID} {
+		if secret != "" {
+			text = strings.ReplaceAll(text, secret, "(hidden)")
+		}
+	}
+	// A denial names the user and the object first, and its cause last.
+	text = shorten.Middle(strings.Join(strings.Fields(strings.ToValidUTF8(text, "?")), " "), maxReasonBytes)
+	if s.client != nil {
+		if proxy, _ := s.transport.Proxy(&http.Request{URL: s.endpoint}); proxy != nil {
+			text += " (through the proxy " + proxy.Host + ", which may have answered itself)"
+		}
+	}
+	return &Error{IsMissing: code == minio.NoSuchKey, reason: text}
+}

@@ -61,6 +61,7 @@ func TestACommandTakesTheKeyOfAProfile(t *testing.T) {
 		"[default]\naws_access_key_id = id\naws_secret_access_key = a#b\n",
 		"\ufeff[default]\r\nAWS_ACCESS_KEY_ID=id\r\nAWS_SECRET_ACCESS_KEY=a#b",
 		"[default]\ncredential_process = echo '" + answer + "'\n",
+		"[default]\ncredential_process = 'echo' '" + answer + "'\r\n",
 		"[default]\nrole_arn = arn:aws:iam::1:role/r\nsource_profile = own\n[profile own]\naws_access_key_id = own\naws_secret_access_key = s\n",
 	} {
 		withProfiles(t, profile).Override(func(w http.ResponseWriter, _ *http.Request) {

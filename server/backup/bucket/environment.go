@@ -10,6 +10,8 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"regexp"
+	"sync"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
@@ -53,12 +55,12 @@ func (c roleClient) AssumeRole(ctx context.Context, role *sts.AssumeRoleInput, o
 
 // loadEnvironment lets Amazon's library read its variables and profiles.
 func loadEnvironment(ctx context.Context, settings config.S3) (loaded aws.Config, err error) {
-	profiles, removeCopy, err := asUTF8(ctx, cmp.Or(os.Getenv("AWS_CONFIG_FILE"), awsconfig.DefaultSharedConfigFilename()))
+	profiles, removeCopy, err := readableProfiles(ctx, cmp.Or(os.Getenv("AWS_CONFIG_FILE"), awsconfig.DefaultSharedConfigFilename()))
 	if err != nil {
 		return aws.Config{}, err
 	}
 	defer removeCopy()
-	keys, removeCopy, err := asUTF8(ctx, cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), awsconfig.DefaultSharedCredentialsFilename()))
+	keys, removeCopy, err := readableProfiles(ctx, cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), awsconfig.DefaultSharedCredentialsFilename()))
 	if err != nil {
 		return aws.Config{}, err
 	}
@@ -83,9 +85,15 @@ func loadEnvironment(ctx context.Context, settings config.S3) (loaded aws.Config
 	})
 }
 
-// asUTF8 returns the path of a file of profiles, or of a private copy without a byte order mark. The
-// library would overlook the first profile, and reads only paths.
-func asUTF8(ctx context.Context, path string) (readable string, removeCopy func(), err error) {
+// quotedCommand matches a credential_process that begins and ends with the same kind of quote.
+var quotedCommand = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?im)^([ \t]*credential_process[ \t]*=[ \t]*)(".*"|'.*')[ \t\r]*$`)
+})
+
+// readableProfiles returns the path of a file of profiles, or of a private copy if the library would misread it.
+// The library reads only paths. It overlooks the profile after a byte order mark, and takes the outer quotes
+// from a command such as "my tool" "my vault".
+func readableProfiles(ctx context.Context, path string) (readable string, removeCopy func(), err error) {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return path, func() {}, nil //nolint:nilerr // The library takes a missing file for an empty one.
 	}
@@ -94,7 +102,7 @@ func asUTF8(ctx context.Context, path string) (readable string, removeCopy func(
 		return "", nil, err
 	}
 	decoded, err := input.DecodeCredential(content)
-	if err != nil || bytes.Equal(decoded, content) {
+	if decoded = quotedCommand().ReplaceAll(decoded, []byte(`$1"$2"`)); err != nil || bytes.Equal(decoded, content) {
 		return path, func() {}, err
 	}
 	file, err := os.CreateTemp("", "slim-cp-profiles-")

@@ -84,7 +84,7 @@ func (m *membership) memberToRepair(ctx context.Context, request *slimcppb.Confi
 	case request.GetClusterId() != "" && request.GetClusterId() != m.dir.ClusterID():
 		return old, fmt.Errorf("%w: its files are of cluster %s, and %s leads %s", ErrMembership, request.GetClusterId(), m.raft.ownID, m.dir.ClusterID())
 	case old.Address != caller.GetAdvertise() || old.ReplicaID == "":
-		return old, fmt.Errorf("%w: no member named %s is at %s: it was removed, or is a copy", ErrMembership, name, caller.GetAdvertise())
+		return old, fmt.Errorf("%w: no member named %s is at %s: it was removed, or is a copy; after a recovery, start it with an empty data directory", ErrMembership, name, caller.GetAdvertise())
 	case !m.options.Peers.Autopilot.DeadServerCleanup:
 		return old, fmt.Errorf("%w: autopilot.dead_server_cleanup is off", ErrMembership)
 	case known && record.Demoted:

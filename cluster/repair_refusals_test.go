@@ -184,3 +184,23 @@ func TestASnapshotThatIsOutOfReachIsNotDamaged(t *testing.T) {
 		}
 	})
 }
+
+func TestTheStatusShowsAReplicaThatWaitsForARepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRotting(t)
+		e.killAll()
+		damaged := stopped{name: "c", err: fmt.Errorf("%w: a test has damaged it", cluster.ErrDuplicate)}
+		survivor := e.start("a")
+		ended := make(chan error)
+		go func() {
+			_, err := e.repair(damaged)
+			ended <- err
+		}()
+		eventually(t, "the status has the cause", func() bool {
+			return strings.Contains(fmt.Sprint(survivor.Status(t.Context())), "a test has damaged it")
+		})
+		if err := <-ended; err == nil {
+			t.Error("it is repaired without a leader")
+		}
+	})
+}

@@ -2,6 +2,7 @@ package northbound
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -28,7 +29,8 @@ func TestReadErrors(t *testing.T) {
 		{cluster.ErrNotLeader, codes.Unavailable, "this replica does not lead"},
 		{cluster.ErrShutdown, codes.Unavailable, "replica is shutting down"},
 		{cluster.ErrOverloaded, codes.ResourceExhausted, "too many proposals in flight"},
-		{fmt.Errorf("open /secret: %w", cluster.ErrStoreFailed), codes.Internal, "internal error"},
+		{fmt.Errorf("open /secret: %w", cluster.ErrStoreFailed), codes.Unavailable, "the disk of a replica has failed, and its log says how: try again"},
+		{errors.New("open /secret"), codes.Internal, "internal error"},
 	} {
 		operator := dial(t, Options{Reader: &reader{store: f.store, err: c.err}, Nodes: &table{}})
 		_, err := operator.ListSegments(t.Context(), &controlplanepb.SegmentListRequest{})

@@ -3,6 +3,7 @@ package peer
 import (
 	"errors"
 	"fmt"
+	"syscall"
 )
 
 // joinDialErrors joins the errors of the dials to a replica's possible addresses into one line, the
@@ -11,9 +12,9 @@ import (
 func joinDialErrors(failures []error) error {
 	joined := failures[0]
 	for _, err := range failures[1:] {
-		// Skip ErrOtherReplica: it only shows that an address belongs to another replica, and not why
-		// the wanted one is unreachable.
-		if err != nil && !errors.Is(err, ErrOtherReplica) {
+		// An address that is another replica's, or at which nothing listens, does not show why the wanted
+		// one is unreachable.
+		if err != nil && !errors.Is(err, ErrOtherReplica) && !errors.Is(err, syscall.ECONNREFUSED) {
 			joined = fmt.Errorf("%w; %w", joined, err)
 		}
 	}

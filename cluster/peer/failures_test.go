@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -39,6 +40,8 @@ func TestFailedDialBeginsWithTheLikeliestAddress(t *testing.T) {
 					return nil, errors.New("no route to b.test")
 				case "old.test:1":
 					return nil, errors.New("no host old.test")
+				case "stopped.test:1":
+					return nil, syscall.ECONNREFUSED
 				case "last.test:1":
 					if c.timesOut {
 						giveUp()
@@ -49,7 +52,7 @@ func TestFailedDialBeginsWithTheLikeliestAddress(t *testing.T) {
 				return new(net.Dialer).DialContext(ctx, network, other.Addr().String())
 			})
 
-			_, _, err := port.DialReplica(ctx, rpcKind, "b", []string{"b.test:1", "c.test:1", "old.test:1", "last.test:1"})
+			_, _, err := port.DialReplica(ctx, rpcKind, "b", []string{"b.test:1", "c.test:1", "stopped.test:1", "old.test:1", "last.test:1"})
 			if err == nil || !strings.HasPrefix(err.Error(), c.want) || errors.Is(err, peer.ErrOtherReplica) {
 				t.Errorf("got %v, want %q first and nothing of replica c", err, c.want)
 			}

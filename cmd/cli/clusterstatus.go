@@ -94,7 +94,7 @@ func correctForUnreachableMembers(answer *slimcppb.ClusterStatusResponse) {
 	if hasLeader(answer) {
 		return
 	}
-	voters, answering := 0, 0
+	voters, answering, withoutLog := 0, 0, 0
 	for _, replica := range answer.GetReplicas() {
 		if replica.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_LEADER && !hasAnswered(replica) {
 			replica.Role = slimcppb.ReplicaRole_REPLICA_ROLE_VOTER
@@ -105,6 +105,9 @@ func correctForUnreachableMembers(answer *slimcppb.ClusterStatusResponse) {
 			if hasAnswered(replica) {
 				answering++
 			}
+			if replica.GetReason() == slimcppb.Reason_REASON_REPLICA_DISK_FAILED {
+				withoutLog++
+			}
 		}
 	}
 	if needed := voters/2 + 1; voters > 0 && answering < needed {
@@ -113,6 +116,9 @@ func correctForUnreachableMembers(answer *slimcppb.ClusterStatusResponse) {
 			"no change is possible until the others are started again "+
 			"(if they are lost for good: save what this one has with slim-cp snapshot save --stale, stop it, and run slim-cp cluster recover)",
 			answering, voters, needed))
+	} else if withoutLog > 0 && answering-withoutLog < needed {
+		answer.Notes = slices.Insert(answer.Notes, 0, "too few voters can use their disks: stop no replica before you have read "+
+			"slim-cp troubleshoot a-replicas-files-are-damaged")
 	}
 }
 

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -223,6 +224,20 @@ func TestAnOutdatedReplicaDoesNotAdviseToFinalize(t *testing.T) {
 		said := run(t, Options{}, "cluster", "status", "--server", address).stdout
 		if !strings.Contains(said, "leader: cp-1") || strings.Contains(said, "finalize-upgrade") {
 			t.Errorf("a replica that %s says:\n%s", name, said)
+		}
+	}
+}
+
+func TestAMajorityWithoutDisksIsToldToKeepRunning(t *testing.T) {
+	for failed, isTold := range map[int]bool{1: false, 2: true} {
+		answer := threeReplicas(func(a *slimcppb.ClusterStatusResponse) {
+			a.LeaderId = ""
+			for _, replica := range a.Replicas[:failed] {
+				replica.Reason = slimcppb.Reason_REASON_REPLICA_DISK_FAILED.Enum()
+			}
+		})
+		if correctForUnreachableMembers(answer); strings.Contains(fmt.Sprint(answer.GetNotes()), "stop no replica") != isTold {
+			t.Errorf("with %d failed disks the notes are %q", failed, answer.GetNotes())
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 			"- admin: admin, alice\n- reader: bob\n- Nobody else.", "As root on cp-1, cp-2, cp-3:", "Give bob the folder operators/bob, with which",
 		}},
 		{"--remove alice", "This is the existing cluster", []string{"- admin: admin\n- reader: bob\n", "systemctl reload"}},
-		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3\n\nTo invite a site:\n  slim-cp group invite NAME > NAME.invitation\n\nGive bob"}},
+		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3\n  slim-cp cluster status --wait --expect-replicas 3\n\nTo invite a site:\n  slim-cp group invite NAME > NAME.invitation\n\nGive bob"}},
 	} {
 		got := generateLine(t, step.arguments)
 		wantOutcome(t, got, ExitDone, step.says...)

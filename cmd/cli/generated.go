@@ -97,7 +97,8 @@ func generatedSummary(dir string, request clusterfiles.Request, result clusterfi
 func runningClusterAdvice(result clusterfiles.Result) string {
 	if result.KeysExisted {
 		return "They have the encryption key that was in the directory. If it is that of a running cluster,\n" +
-			"follow docs/rotate.md#replace-a-lost-generated-directory in place of the steps below.\n"
+			"follow docs/rotate.md#replace-a-lost-generated-directory in place of the steps below.\n" +
+			"If that cluster is lost, follow docs/backup.md#rebuild-from-the-bucket-and-the-key.\n"
 	}
 	return "Never copy them over those of a running cluster, which would lose its encryption key.\n"
 }
@@ -146,7 +147,8 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 	}
 	if len(checks) > 0 {
 		steps = append(steps, nextStep{
-			"A replica does not start without what " + clusterfiles.SettingsFile + " names outside its folder. Put that there, readable for the group slim-cp, and check",
+			"A replica also needs these files or variables, which " + clusterfiles.SettingsFile + " names. Give them to each machine " +
+				"(for uploads, see docs/backup.md#give-a-new-machine-the-key), and check",
 			checks,
 		})
 	}
@@ -205,7 +207,7 @@ func administratorSteps(result clusterfiles.Result) (steps []nextStep) {
 		folder := clusterfiles.OperatorFolder(name)
 		if stepsUseContextOf(result, name) && (len(steps) == 0 || result.Changed(folder)) {
 			steps = append(steps, nextStep{"Connect as " + name + ", who needs only the folder " + folder, []string{
-				"export " + contextVariables(name), fmt.Sprint("slim-cp cluster status --wait --expect-replicas ", len(result.Replicas)),
+				"export " + contextVariables(name), replicaCheck(result),
 			}})
 		}
 	}
@@ -236,15 +238,24 @@ func nonAdminSteps(result clusterfiles.Result) (steps []nextStep) {
 	return steps
 }
 
+func replicaCheck(result clusterfiles.Result) string {
+	return fmt.Sprint("slim-cp cluster status --wait --expect-replicas ", len(result.Replicas))
+}
+
 // retiringSteps returns the printed step that removes from the cluster the replicas that this run has
 // dropped from the files. Without that step they would stay members.
 func retiringSteps(result clusterfiles.Result) []nextStep {
 	if len(result.Retired) == 0 {
 		return nil
 	}
+	text := "Take"
+	if len(result.Added) > 0 { // The check of the count above is met by the old replicas too.
+		text = `Once "slim-cp cluster status" shows ` + strings.Join(mapSlice(result.Added, func(r clusterfiles.Replica) string { return r.Name }), ", ") + " as a voter, take"
+	}
+	removals := mapSlice(result.Retired, func(replica clusterfiles.Replica) string { return "slim-cp cluster remove " + replica.Name })
 	return []nextStep{{
-		`Take the old replicas out of the cluster, one at a time; "cluster leave" at one that still runs is gentler on its nodes`,
-		mapSlice(result.Retired, func(replica clusterfiles.Replica) string { return "slim-cp cluster remove " + replica.Name }),
+		text + ` the old replicas out of the cluster, one at a time; "cluster leave" at one that still runs is gentler on its nodes`,
+		append(removals, replicaCheck(result)),
 	}}
 }
 

@@ -28,7 +28,7 @@ const (
 // maxDescribedHistories bounds the snapshots that are downloaded only to say what they hold.
 const maxDescribedHistories = 20
 
-var errNoUpload = errors.New("no replica has uploaded a snapshot there")
+var errNoUpload = errors.New("no replica has uploaded a snapshot there (an object that was renamed, or does not end in .snapshot, needs its whole URL)")
 
 // withBucketFlags adds the flags that storageSettings reads.
 func withBucketFlags(command *cobra.Command) *cobra.Command {
@@ -144,10 +144,8 @@ func (t *commandTree) downloadSnapshot(command *cobra.Command, url string) (file
 			return err
 		}
 		chosen, err := chooseObject(ctx, command, storage, url)
-		if errors.Is(err, errNoUpload) && strings.Count(strings.TrimRight(url, "/"), "/") > len("//") { // It may be an object with any name.
-			if file, err = download(ctx, storage, url); isMissing(err) {
-				return errNoUpload
-			}
+		if errors.Is(err, errNoUpload) || bucket.IsDenied(err) {
+			file, err = downloadInsteadOfPath(ctx, storage, url, err)
 			return err
 		}
 		if err != nil {
@@ -162,9 +160,21 @@ func (t *commandTree) downloadSnapshot(command *cobra.Command, url string) (file
 	return file, err
 }
 
-func isMissing(err error) bool {
-	failed, ok := errors.AsType[*bucket.Error](err)
-	return ok && failed.IsMissing
+// downloadInsteadOfPath takes a URL that has failed as a path for an object with any name.
+func downloadInsteadOfPath(ctx context.Context, storage *bucket.Storage, url string, pathErr error) (checkedSnapshot, error) {
+	if strings.Count(strings.TrimRight(url, "/"), "/") == len("//") { // It names only a bucket.
+		return checkedSnapshot{}, pathErr
+	}
+	file, err := download(ctx, storage, url)
+	switch {
+	case bucket.IsMissing(err), err == nil && file.size == 0: // Some storages give a folder as an empty object.
+		return file, pathErr
+	case err != nil && !bucket.IsDenied(pathErr):
+		return file, fmt.Errorf("%w; as an object: %w", pathErr, err)
+	case err != nil:
+		return file, pathErr
+	}
+	return file, nil
 }
 
 // newestError is the error for the newest snapshot of a path. An older one is never taken in silence.

@@ -101,11 +101,11 @@ func printRecovery(to io.Writer, recovery cluster.Recovery, options cluster.Reco
 		fmt.Fprintf(to, "  %s at %s (%s): %s\n", member.ReplicaID, member.Address, role, fate)
 	}
 	if recovery.Cut > 0 {
-		what, verb := "are", "dropped"
+		dropped := fmt.Sprintf("the last %d entries of the log are dropped", recovery.Cut)
 		if recovery.Cut == 1 {
-			what = "is"
+			dropped = "the last entry of the log is dropped"
 		}
-		fmt.Fprintf(to, "%s: the last %d of the log %s %s\n", recovery.CutReason, recovery.Cut, what, verb)
+		fmt.Fprintf(to, "%s: %s\n", recovery.CutReason, dropped)
 	}
 	if options.DryRun {
 		fmt.Fprintln(to, "Nothing was changed.\nMake sure that the other members do not run, then repeat the command with --yes")

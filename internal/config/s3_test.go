@@ -43,3 +43,16 @@ func TestSettingsOfUploadsAreCheckedAndTheirKeyIsHidden(t *testing.T) {
 		t.Errorf("the settings are %s, %v", shown, err)
 	}
 }
+
+func TestAnEndpointMustNotNameItsBucket(t *testing.T) {
+	for settings, isSound := range map[config.S3]bool{
+		{Endpoint: "https://s3.example.org"}: true, {Endpoint: "https://backups-2.example.org"}: true,
+		{Endpoint: "https://Backups.example.org"}: false, {Endpoint: "https://backups.example.org", Addressing: "path"}: true,
+		{Endpoint: "https://backups.s3.eu-west-1.amazonaws.com", Addressing: "path"}:  false,
+		{Endpoint: "https://backups.fra1.digitaloceanspaces.com", Addressing: "path"}: false,
+	} {
+		if err := settings.CheckEndpoint("backups"); (err == nil) != isSound {
+			t.Errorf("%s with the addressing %q: %v", settings.Endpoint, settings.Addressing, err)
+		}
+	}
+}

@@ -158,7 +158,7 @@ func Announcers(record *fsm.NameRecord) (nodes []string, text string) {
 func replicaEvent(view *fsm.View, id string) *slimcppb.Event {
 	replica, ok := view.Replica(id)
 	if !ok || replica.Removed {
-		return clusterEvent(id, stateRemoved, "")
+		return clusterEvent(id, stateRemoved, "the id "+id)
 	}
 	if replica.Failure != "" {
 		return clusterEvent(id, "FAILED", replica.Failure)

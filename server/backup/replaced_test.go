@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/rig/s3stub"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -182,4 +186,23 @@ func TestAReplacedStateIsNamedByItsWholePathInAPrivateDirectory(t *testing.T) {
 			t.Errorf("the directory has the mode %v", info.Mode())
 		}
 	})
+}
+
+// The storage has taken the first write, whose answer was lost, and refuses a second.
+func TestAReplacedStateGetsAnotherNameIfItsOwnIsRefused(t *testing.T) {
+	stub := s3stub.New(t)
+	stub.Start()
+	settings := hourly
+	settings.S3 = config.S3{URL: "s3://backups", Endpoint: stub.URL, Region: "r", AccessKeyID: s3stub.KeyID, SecretAccessKey: s3stub.Secret}
+	u := NewUploader(snapshottest.NewBusyReplica("c"), settings, hclog.NewNullLogger())
+	taken := u.queueReplaced([]byte("state"), fsm.SnapshotInfo{ClusterID: "c"})
+	stub.Intercept(func(w http.ResponseWriter, r *http.Request) (isRefused bool) {
+		if isRefused = "s3:/"+r.URL.Path == taken; isRefused {
+			s3stub.Refuse(w, http.StatusForbidden, "AccessDenied", "no")
+		}
+		return isRefused
+	})
+	if u.attempt(t.Context()) || !u.attempt(t.Context()) || len(stub.Objects()) != 3 {
+		t.Errorf("the status is %v, with %d objects", u.Status(), len(stub.Objects()))
+	}
 }

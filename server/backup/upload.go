@@ -72,6 +72,7 @@ type Uploader struct {
 type upload struct {
 	name    string // begins with a slash
 	content []byte
+	info    fsm.SnapshotInfo
 }
 
 func (u upload) url(settings config.S3) string { return strings.TrimRight(settings.URL, "/") + u.name }
@@ -202,7 +203,13 @@ func (u *Uploader) record(settings config.S3, err error) (isRecorded bool) {
 
 // uploadAll uploads the present state even if a queued one fails, since the storage may refuse that for ever.
 func (u *Uploader) uploadAll(ctx context.Context, settings config.S3) error {
-	return cmp.Or(u.uploadQueued(ctx, settings), u.uploadPresent(ctx, settings))
+	queuedErr, err := u.uploadQueued(ctx, settings), u.uploadPresent(ctx, settings)
+	if bucket.IsDenied(queuedErr) && err == nil { // The answer to a first write may be lost, and some storages refuse a second.
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		u.queued[0], _ = u.prepare(u.queued[0].content, u.queued[0].info, true) // It has accepted this state before.
+	}
+	return cmp.Or(queuedErr, err)
 }
 
 func (u *Uploader) uploadQueued(ctx context.Context, settings config.S3) error {
@@ -251,7 +258,7 @@ func (u *Uploader) prepare(content []byte, info fsm.SnapshotInfo, isBeforeRestor
 	}
 	u.namedAt = at
 	from := bucket.Origin{ReplicaID: u.replica.ReplicaID(), At: at, BeforeRestore: isBeforeRestore}
-	return upload{name: bucket.ObjectURL("", content, info, from), content: content}, nil
+	return upload{name: bucket.ObjectURL("", content, info, from), content: content, info: info}, nil
 }
 
 func (u *Uploader) send(ctx context.Context, settings config.S3, next upload) error {

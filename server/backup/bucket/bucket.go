@@ -152,6 +152,9 @@ func (s *Storage) List(ctx context.Context, url string, withVersions bool) (obje
 		}
 		return ctx.Err() // The library ends a list without an error if the context ends between two pages.
 	})
+	if IsMissing(err) && s.settings.CheckEndpoint(bucket) == nil {
+		err = fmt.Errorf("%w; the storage takes the list for an object, so the endpoint seems to be that of one bucket", err)
+	}
 	if err != nil {
 		return nil, err
 	}

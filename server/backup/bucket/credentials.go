@@ -44,7 +44,8 @@ func ForReplica(file config.S3) Access {
 }
 
 // ForCommand returns the access of a command. The variables and profiles of Amazon's tools add what the
-// given settings lack. Their key comes first, since that of a replica may only write.
+// given settings lack. Their key comes first, since that of a replica may only write. So does
+// AWS_CA_BUNDLE, since a replica's CAs are on its own machine.
 func ForCommand(given config.S3) Access {
 	return func(ctx context.Context) (config.S3, aws.Credentials, error) {
 		settings := given
@@ -52,10 +53,13 @@ func ForCommand(given config.S3) Access {
 			return settings, aws.Credentials{}, errors.New("no credentials: set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither")
 		}
 		environment, err := loadEnvironment(ctx, settings)
+		if err != nil && os.Getenv("AWS_ACCESS_KEY_ID") != "" && os.Getenv("AWS_PROFILE") == "" { // The default profile is not needed.
+			environment, err = loadWithFiles(ctx, settings, os.DevNull, os.DevNull)
+		}
 		if err != nil {
 			return settings, aws.Credentials{}, fmt.Errorf("the settings of Amazon's tools: %w", err)
 		}
-		settings.Endpoint, settings.CAFile = cmp.Or(settings.Endpoint, endpointIn(ctx, environment)), cmp.Or(settings.CAFile, caFileIn(environment))
+		settings.Endpoint, settings.CAFile = cmp.Or(settings.Endpoint, endpointIn(ctx, environment)), cmp.Or(os.Getenv("AWS_CA_BUNDLE"), settings.CAFile, profileIn(environment).CustomCABundle)
 		settings.Region = cmp.Or(regionOf(settings), environment.Region)
 		key, err := retrieve(ctx, environment)
 		switch {

@@ -1,6 +1,7 @@
 package bucket_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -40,6 +41,12 @@ func TestThePlatformIsAskedOnlyIfTheFileSaysSo(t *testing.T) {
 	if _, err := storage.List(t.Context(), "s3://backups", false); err != nil || len(asked) != 1 {
 		t.Errorf("with the platform's identity: %v, and it was asked %d times", err, len(asked))
 	}
+}
+
+// If a request ever went to Amazon, it would end at a closed port of this machine.
+func TestMain(m *testing.M) {
+	must.Value(0, errors.Join(os.Setenv("HTTPS_PROXY", "http://127.0.0.1:1"), os.Setenv("NO_PROXY", "127.0.0.0/8")))
+	m.Run()
 }
 
 // withProfiles leaves a command only a file of profiles.
@@ -128,5 +135,24 @@ func TestAnErrorDoesNotQuoteTheKeyOfAProfile(t *testing.T) {
 		if _, err := bucket.Open(t.Context(), bucket.ForCommand(config.S3{})); err == nil || strings.Contains(err.Error(), s3stub.Secret) {
 			t.Errorf("the line %q gives %v", line, err)
 		}
+	}
+}
+
+func TestAKeyInTheVariablesNeedsNoSoundProfile(t *testing.T) {
+	stub := withProfiles(t, "[default]\nrole_arn = r\nsource_profile = gone\n")
+	t.Setenv("AWS_ACCESS_KEY_ID", s3stub.KeyID)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", s3stub.Secret)
+	must.Value(open(t, bucket.ForCommand(config.S3{Endpoint: stub.URL})).List(t.Context(), "s3://backups", false))
+}
+
+func TestAPodsTokenGoesToTheEndpointOfTheEnvironment(t *testing.T) {
+	withProfiles(t, "a token").Override(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, "<R><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>s</SecretAccessKey>"+
+			"<SessionToken>t</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleWithWebIdentityResult></R>")
+	})
+	t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", os.Getenv("AWS_CONFIG_FILE"))
+	t.Setenv("AWS_ROLE_ARN", "arn:aws:iam::1:role/r")
+	if _, key, err := bucket.ForReplica(config.S3{PlatformIdentity: true})(t.Context()); err != nil || key.AccessKeyID != "id" {
+		t.Errorf("the key is %q, %v", key.AccessKeyID, err)
 	}
 }

@@ -43,24 +43,38 @@ func (noPlatform) GetMetadata(context.Context, *imds.GetMetadataInput, ...func(*
 // roleClient assumes a role at the endpoint for all services, as Amazon's command line does. The library
 // makes its own client before it has read that endpoint, and would ask Amazon.
 type roleClient struct {
-	stscreds.AssumeRoleAPIClient
+	withKey     stscreds.AssumeRoleAPIClient
+	withToken   stscreds.AssumeRoleWithWebIdentityAPIClient
 	environment *aws.Config
 }
 
+func (c roleClient) setEndpoint(o *sts.Options) {
+	o.BaseEndpoint = cmp.Or(o.BaseEndpoint, c.environment.BaseEndpoint)
+}
+
 func (c roleClient) AssumeRole(ctx context.Context, role *sts.AssumeRoleInput, options ...func(*sts.Options)) (*sts.AssumeRoleOutput, error) {
-	return c.AssumeRoleAPIClient.AssumeRole(ctx, role, append(options, func(o *sts.Options) {
-		o.BaseEndpoint = cmp.Or(o.BaseEndpoint, c.environment.BaseEndpoint)
-	})...)
+	return c.withKey.AssumeRole(ctx, role, append(options, c.setEndpoint)...)
+}
+
+func (c roleClient) AssumeRoleWithWebIdentity(
+	ctx context.Context, role *sts.AssumeRoleWithWebIdentityInput, options ...func(*sts.Options),
+) (*sts.AssumeRoleWithWebIdentityOutput, error) {
+	return c.withToken.AssumeRoleWithWebIdentity(ctx, role, append(options, c.setEndpoint)...)
 }
 
 // loadEnvironment lets Amazon's library read its variables and profiles.
-func loadEnvironment(ctx context.Context, settings config.S3) (loaded aws.Config, err error) {
-	profiles, removeCopy, err := readableProfiles(ctx, cmp.Or(os.Getenv("AWS_CONFIG_FILE"), awsconfig.DefaultSharedConfigFilename()))
+func loadEnvironment(ctx context.Context, settings config.S3) (aws.Config, error) {
+	return loadWithFiles(ctx, settings, cmp.Or(os.Getenv("AWS_CONFIG_FILE"), awsconfig.DefaultSharedConfigFilename()),
+		cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), awsconfig.DefaultSharedCredentialsFilename()))
+}
+
+func loadWithFiles(ctx context.Context, settings config.S3, profiles, keys string) (loaded aws.Config, err error) {
+	profiles, removeCopy, err := readableProfiles(ctx, profiles)
 	if err != nil {
 		return aws.Config{}, err
 	}
 	defer removeCopy()
-	keys, removeCopy, err := readableProfiles(ctx, cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), awsconfig.DefaultSharedCredentialsFilename()))
+	keys, removeCopy, err = readableProfiles(ctx, keys)
 	if err != nil {
 		return aws.Config{}, err
 	}
@@ -75,7 +89,12 @@ func loadEnvironment(ctx context.Context, settings config.S3) (loaded aws.Config
 		o.DefaultsModeOptions.Mode = aws.DefaultsModeStandard // The mode "auto" asks the metadata address.
 		o.APIOptions = []func(*middleware.Stack) error{boundAnswers}
 		o.AssumeRoleCredentialOptions = func(role *stscreds.AssumeRoleOptions) {
-			role.TokenProvider, role.Client = askForMFACode, roleClient{role.Client, &loaded}
+			role.TokenProvider, role.Client = askForMFACode, roleClient{withKey: role.Client, environment: &loaded}
+		}
+		o.WebIdentityRoleCredentialOptions = func(role *stscreds.WebIdentityRoleOptions) {
+			if role.Client != nil { // The library first asks whether the options bring a client.
+				role.Client = roleClient{withToken: role.Client, environment: &loaded}
+			}
 		}
 		if !settings.PlatformIdentity {
 			o.EC2RoleCredentialOptions = func(machine *ec2rolecreds.Options) { machine.Client = noPlatform{} }
@@ -159,11 +178,6 @@ func askForMFACode() (code string, err error) {
 func endpointIn(ctx context.Context, environment aws.Config) string {
 	ofProfile, _, _ := profileIn(environment).GetServiceBaseEndpoint(ctx, "S3") // It only looks into a map.
 	return cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), ofProfile, aws.ToString(environment.BaseEndpoint))
-}
-
-// caFileIn returns the file of CAs in the variables, or else in the profile, or "".
-func caFileIn(environment aws.Config) string {
-	return cmp.Or(os.Getenv("AWS_CA_BUNDLE"), profileIn(environment).CustomCABundle)
 }
 
 func profileIn(environment aws.Config) awsconfig.SharedConfig {

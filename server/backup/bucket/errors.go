@@ -15,14 +15,21 @@ import (
 // maxReasonBytes bounds the text of a storage's error.
 const maxReasonBytes = 600
 
-// Error is why a request has failed. It wraps nothing, since a storage may repeat the request's key.
-type Error struct {
-	// IsMissing is true if the storage has no object of that name.
-	IsMissing bool
-	reason    string
-}
+// requestError is why a request has failed. It wraps nothing, since a storage may repeat the request's key.
+type requestError struct{ code, reason string }
 
-func (e *Error) Error() string { return e.reason }
+func (e *requestError) Error() string { return e.reason }
+
+// IsMissing reports whether an error says that the storage has no object of that name.
+func IsMissing(err error) bool { return hasCode(err, minio.NoSuchKey) }
+
+// IsDenied reports whether an error says that the key lacks a right.
+func IsDenied(err error) bool { return hasCode(err, minio.AccessDenied) }
+
+func hasCode(err error, code string) bool {
+	failed, ok := errors.AsType[*requestError](err)
+	return ok && failed.code == code
+}
 
 // explain turns an error into one line with the storage's code and reason. It returns nil for nil.
 func (s *Storage) explain(ctx context.Context, err error) error {
@@ -51,5 +58,5 @@ func (s *Storage) explain(ctx context.Context, err error) error {
 			text += " (through the proxy " + proxy.Host + ", which may have answered itself)"
 		}
 	}
-	return &Error{IsMissing: code == minio.NoSuchKey, reason: text}
+	return &requestError{code: code, reason: text}
 }

@@ -6,18 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-const (
-	// maxHistories bounds the search in one cluster's objects. Two are enough to stop a command.
-	maxHistories = 100
-	// usualSkew is by how much the clocks of replicas differ without any trouble. No cluster is recovered
-	// from a disk so fast.
-	usualSkew = 5 * time.Second
-)
+// maxHistories bounds the search in one cluster's objects. Two are enough to stop a command.
+const maxHistories = 100
 
 // compareStates orders two objects of one history by the age of their states.
 func compareStates(a, b Object) int {
@@ -50,11 +44,12 @@ func NewestOfEachHistory(objects []Object, readLineage func(Object) (fsm.Lineage
 		slices.SortFunc(rest, func(a, b Object) int { // the newest first
 			return cmp.Or(compareStates(b, a), b.savedAt.Compare(a.savedAt), cmp.Compare(b.URL, a.URL))
 		})
+		order := orderOf(rest)
 		for found := 0; len(rest) > 0 && found < maxHistories; found++ {
 			head := rest[0]
 			newest = append(newest, head)
 			var failure error
-			rest, failure = withoutPastOf(head, withoutLikelyPastOf(head, rest[1:]), readLineage)
+			rest, failure = withoutPastOf(head, order.withoutLikelyPastOf(head, rest[1:]), readLineage)
 			err = errors.Join(err, failure)
 		}
 	}
@@ -88,28 +83,4 @@ func withoutPastOf(head Object, objects []Object, readLineage func(Object) (fsm.
 		from, mayBePast = oldest, func(o Object) bool { return o.leadership != 0 && !lineage.Reaches(o.Index) }
 	}
 	return objects, nil
-}
-
-// withoutLikelyPastOf deletes the objects without a lineage, as version 0.9.0 wrote them, whose names
-// leave no doubt that a state continues them. The objects are sorted, the newest first.
-//
-// Within a history the index never falls, not even with a restore, and neither does the time. So the time
-// never chooses an object, but it can raise a doubt:
-//
-//	saved    generation  index
-//	10:00    3           950    the newest of the first history
-//	10:30    2           410    recovered from an old disk
-//	11:30    2           460    the newest of the second
-func withoutLikelyPastOf(head Object, objects []Object) []Object {
-	reached := head.Index // the lowest index of the past so far
-	return slices.DeleteFunc(objects, func(o Object) bool {
-		if o.leadership != 0 {
-			return false
-		}
-		isPast := o.Index <= reached && o.savedAt.Sub(head.savedAt) <= usualSkew
-		if isPast {
-			reached = o.Index
-		}
-		return isPast
-	})
 }

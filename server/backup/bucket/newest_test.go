@@ -161,18 +161,23 @@ func TestTheNamesOfAnOlderVersionLeaveNoDoubtUnsaid(t *testing.T) {
 		object, _ := parseObject(fmt.Sprintf("s3://b/c/%06d-%012d-%s-%016x.snapshot", generation, index, savedAt, index))
 		return object
 	}
-	upgraded := at(9000, 2, 990)
-	upgraded.leadership = 1
+	withLineage := func(object Object) Object { object.leadership = 1; return object }
+	stored := func(object Object, seconds int64) Object { object.Stored = time.Unix(seconds, 0); return object }
+	upgraded := withLineage(at(9000, 2, 990))
 	const hour = 3600
 	for name, c := range map[string]struct{ past, newest []Object }{
-		"a restore":                     {[]Object{at(0, 1, 900), at(hour, 2, 900)}, []Object{at(2*hour, 2, 950)}},
-		"clocks that differ a little":   {[]Object{at(5, 1, 940)}, []Object{at(0, 1, 950)}},
-		"an upgrade":                    {[]Object{at(0, 1, 900), at(hour, 2, 950)}, []Object{upgraded}},
-		"images":                        {[]Object{at(0, 2, 900), at(100, 2, 410)}, []Object{at(200, 2, 420), at(60, 2, 950)}},
-		"a disk of an older generation": {[]Object{at(0, 3, 900), at(2*hour, 2, 410)}, []Object{at(3*hour, 2, 460), at(hour, 3, 950)}},
-		"a disk of the same generation": {[]Object{at(0, 1, 400)}, []Object{at(hour, 1, 950), at(2*hour, 2, 410)}},
-		"a recovery that has got past":  {[]Object{at(2*hour, 2, 410)}, []Object{at(hour, 1, 950), at(3*hour, 2, 990)}},
-		"a clock that is far ahead":     {[]Object{at(99*hour, 1, 900), at(0, 1, 901)}, []Object{at(100*hour, 1, 940), at(hour, 1, 950)}},
+		"a restore":                       {[]Object{at(0, 1, 900), at(hour, 2, 900)}, []Object{at(2*hour, 2, 950)}},
+		"clocks that differ a little":     {[]Object{at(5, 1, 940)}, []Object{at(0, 1, 950)}},
+		"an upgrade":                      {[]Object{at(0, 1, 900), at(hour, 2, 950)}, []Object{upgraded}},
+		"images":                          {[]Object{at(0, 2, 900), at(100, 2, 410)}, []Object{at(200, 2, 420), at(60, 2, 950)}},
+		"a disk of an older generation":   {[]Object{at(0, 3, 900), at(2*hour, 2, 410)}, []Object{at(3*hour, 2, 460), at(hour, 3, 950)}},
+		"a disk of the same generation":   {[]Object{at(0, 1, 400)}, []Object{at(hour, 1, 950), at(2*hour, 2, 410)}},
+		"a recovery that has got past":    {[]Object{at(2*hour, 2, 410)}, []Object{at(hour, 1, 950), at(3*hour, 2, 990)}},
+		"images that have got past":       {[]Object{at(0, 1, 40), at(hour, 1, 800), at(3*hour, 1, 50)}, []Object{at(2*hour, 1, 900), at(4*hour, 1, 950)}},
+		"a recovery and an upgrade":       {[]Object{withLineage(at(2*hour, 2, 50))}, []Object{at(hour, 1, 900), upgraded}},
+		"a wrong clock":                   {[]Object{stored(at(0, 1, 10), 0), stored(at(99*hour, 1, 20), 10), stored(at(20, 1, 30), 20)}, []Object{stored(at(30, 1, 40), 30)}},
+		"an object that was copied later": {[]Object{stored(at(0, 1, 10), hour), stored(at(20, 1, 30), 20)}, []Object{stored(at(30, 1, 40), 30)}},
+		"a recovery in the original":      {nil, []Object{stored(at(0, 1, 950), 0), stored(at(30, 1, 410), 30)}},
 	} {
 		if got, err := NewestOfEachHistory(slices.Concat(c.past, c.newest), nil); err != nil || !slices.Equal(got, c.newest) {
 			t.Errorf("%s: got %v, %v; want %v", name, got, err, c.newest)

@@ -23,8 +23,8 @@ import (
 const (
 	// maxAnswerBytes bounds every answer but an object. A page of a list has about 400 KB.
 	maxAnswerBytes = 16 << 20
-	// listHeadBytes is how far the root element of a list may be from its start.
-	listHeadBytes = 512
+	// headBytes is how far the root element of a list, or the code of an error, may be from an answer's start.
+	headBytes = 512
 	// maxRepeats is how often a read is repeated. The pause doubles from firstPause, to 13 s in all.
 	maxRepeats, firstPause = 7, 100 * time.Millisecond
 	// longestPause bounds the pause that a storage asks for.
@@ -48,7 +48,7 @@ func newTransport(ctx context.Context, caFile string) (*http.Transport, error) {
 	}
 	authorities, err := input.ReadCertificates(ctx, caFile)
 	if len(authorities) == 0 {
-		return nil, fmt.Errorf("the CAs of the storage: %w", err)
+		return nil, fmt.Errorf("the CAs of the storage (ca_file, or AWS_CA_BUNDLE for a command): %w", err)
 	}
 	transport.TLSClientConfig.RootCAs = input.Pool(authorities)
 	return transport, nil
@@ -64,10 +64,10 @@ type checkedAnswers struct{ http.RoundTripper }
 func (c checkedAnswers) RoundTrip(request *http.Request) (*http.Response, error) {
 	answer, err := c.RoundTripper.RoundTrip(request)
 	for repeats := 0; err == nil && repeats < maxRepeats && request.Method == http.MethodGet; repeats++ {
-		if !slices.Contains(passingStatuses, answer.StatusCode) || !pauseAfter(request.Context(), answer, firstPause<<repeats) {
+		if !asksForRepeat(answer) || !pauseAfter(request.Context(), answer, firstPause<<repeats) {
 			break
 		}
-		_ = answer.Body.Close() // It was not read.
+		_ = answer.Body.Close() // It is only read.
 		answer, err = c.RoundTripper.RoundTrip(request)
 	}
 	if err != nil {
@@ -86,11 +86,32 @@ func (c checkedAnswers) RoundTrip(request *http.Request) (*http.Response, error)
 	return answer, nil
 }
 
+// headOf returns the first bytes of an answer, which can still be read whole.
+func headOf(answer *http.Response) ([]byte, error) {
+	body := bufio.NewReader(answer.Body)
+	answer.Body = readCloser{body, answer.Body}
+	head, err := body.Peek(headBytes)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return head, err
+}
+
+func asksForRepeat(answer *http.Response) bool {
+	if answer.StatusCode != http.StatusBadRequest {
+		return slices.Contains(passingStatuses, answer.StatusCode)
+	}
+	head, _ := headOf(answer) // The library reports an answer that cannot be read.
+	return bytes.Contains(head, []byte("<Code>RequestTimeout</Code>"))
+}
+
 // pauseAfter waits for as long as an answer asks, and at least for about a given time. It returns false
 // at once if the context would end first, so that the answer's reason is not lost.
 func pauseAfter(ctx context.Context, answer *http.Response, least time.Duration) bool {
-	seconds, _ := strconv.ParseUint(answer.Header.Get("Retry-After"), 10, 16)                  // A date counts as none.
-	pause := min(max(time.Duration(seconds)*time.Second, least+rand.N(least/4)), longestPause) //nolint:gosec // The jitter is no secret.
+	asked := answer.Header.Get("Retry-After") // in seconds, or as a date
+	seconds, _ := strconv.ParseUint(asked, 10, 16)
+	date, _ := http.ParseTime(asked)
+	pause := min(max(time.Duration(seconds)*time.Second, time.Until(date), least+rand.N(least/4)), longestPause) //nolint:gosec // The jitter is no secret.
 	deadline, isLimited := ctx.Deadline()
 	return (!isLimited || time.Until(deadline) > pause) && sleep.For(ctx, pause)
 }
@@ -98,18 +119,16 @@ func pauseAfter(ctx context.Context, answer *http.Response, least time.Duration)
 // checkSuccess checks the answer to an upload or a list. It cannot go by the content type: Google's answer
 // to an upload is empty, and of the type text/html.
 func checkSuccess(method string, answer *http.Response) error {
-	body := bufio.NewReader(answer.Body)
-	head, err := body.Peek(listHeadBytes)
-	if err != nil && !errors.Is(err, io.EOF) {
+	head, err := headOf(answer)
+	if err != nil {
 		return err
 	}
-	answer.Body = readCloser{body, answer.Body}
 	tag := answer.Header.Get("ETag") // Its value is not compared, since it is no MD5 under KMS.
 	switch {
 	case method == http.MethodGet && (bytes.Contains(head, []byte("<ListBucketResult")) || bytes.Contains(head, []byte("<ListVersionsResult"))):
 		return nil
 	case method == http.MethodGet, len(bytes.TrimSpace(head)) > 0:
-		return fmt.Errorf("%w: it answers with %.60q", errNoStorage, head)
+		return fmt.Errorf("%w: it answers with a page of the type %.60q", errNoStorage, answer.Header.Get("Content-Type"))
 	case tag == "" || strings.HasPrefix(tag, "W/"):
 		return fmt.Errorf("%w: its answer has no ETag of an object", errNoStorage)
 	}

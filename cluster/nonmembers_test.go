@@ -241,10 +241,7 @@ func TestNonMembersWithCallsStay(t *testing.T) {
 // callerPort dials as what a hello says.
 func (e *ensemble) callerPort(hello *slimcppb.Hello) *peer.Port {
 	e.tb.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		e.tb.Fatal(err)
-	}
+	var listener net.Listener = newPipeListener() // A socket would stop the clock of a bubble, and nobody dials this port.
 	port := peer.NewPort(peer.Options{
 		Listener: listener, Dial: e.network.dial("stranger"), Keys: e.stolenKeys(), Logger: quiet(e.tb),
 		Hello: func() *slimcppb.Hello {

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -116,6 +119,39 @@ func TestALeaderThatCommitsNothingConfirmsNoRepair(t *testing.T) {
 	})
 }
 
+// The leader records nothing for a caller with the member's own id, so only the barrier needs a commit.
+func TestARepairUnderTheOldIDNeedsACommitToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		var cut atomic.Bool
+		e.start("a", losing(func(_ string, request any) bool {
+			appending, ok := request.(*raft.AppendEntriesRequest)
+			return cut.Load() && ok && len(appending.Entries) > 0
+		}, losesNothing))
+		e.start("b")
+		id := e.start("c").ReplicaID()
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		e.kill("c")
+		leader := slimcppb.NewReplicaServiceClient(e.connAs("a", "", id))
+		ask := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			_, err := leader.ConfirmRepair(ctx, &slimcppb.ConfirmRepairRequest{
+				Caller: &slimcppb.JoinRequest{ReplicaId: id, Advertise: "c:1", Schema: fsm.SchemaVersion},
+			})
+			return err
+		}
+		eventually(t, "the leader confirms", func() bool { return ask() == nil })
+		cut.Store(true)
+		defer bubble.PassAndSettle(20 * time.Second)
+		defer cut.Store(false)
+		if ask() == nil {
+			t.Error("the leader confirms without a commit")
+		}
+	})
+}
+
 func TestTheOnlyCopyOfAChangeIsNotSetAside(t *testing.T) {
 	for name, c := range map[string]struct {
 		laterChanges int
@@ -201,6 +237,36 @@ func TestTheStatusShowsAReplicaThatWaitsForARepair(t *testing.T) {
 		})
 		if err := <-ended; err == nil {
 			t.Error("it is repaired without a leader")
+		}
+	})
+}
+
+// c runs and is healthy, so only the last of the leader's checks refuses its own request.
+func TestALeaderChecksEachPartOfARequestForARepair(t *testing.T) {
+	type request = slimcppb.ConfirmRepairRequest
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		c := e.replicas["c"]
+		for _, each := range []struct {
+			to, from string
+			change   func(*request)
+			code     codes.Code
+			reason   string
+		}{
+			{"a", "c", func(*request) {}, codes.Aborted, "is healthy"},
+			{"a", "b", func(*request) {}, codes.FailedPrecondition, "asks for " + c.ReplicaID()},
+			{"a", "c", func(r *request) { r.ClusterId = "two\nlines" }, codes.FailedPrecondition, "cannot be shown"},
+			{"a", "c", func(r *request) { r.Caller.Advertise = "d:1" }, codes.FailedPrecondition, "no member named c is at d:1"},
+			{"a", "c", func(r *request) { r.Caller.Schema = 1 }, codes.FailedPrecondition, "it knows schema 1"},
+			{"b", "c", func(r *request) { r.ClusterId = "other" }, codes.Unavailable, "does not lead"},
+		} {
+			asked := &request{Caller: &slimcppb.JoinRequest{ReplicaId: c.ReplicaID(), BootId: c.BootID(), Advertise: "c:1", Schema: fsm.SchemaVersion}}
+			each.change(asked)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			_, err := slimcppb.NewReplicaServiceClient(e.connAs(each.to, "", e.replicas[each.from].ReplicaID())).ConfirmRepair(ctx, asked)
+			if cancel(); status.Code(err) != each.code || !strings.Contains(fmt.Sprint(err), each.reason) {
+				t.Errorf("%s answers %v, want %v with %q", each.to, err, each.code, each.reason)
+			}
 		}
 	})
 }

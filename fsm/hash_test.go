@@ -500,3 +500,18 @@ func TestTheHashFollowsTheLog(t *testing.T) {
 		}
 	})
 }
+
+func TestEachKindOfSettingChangesTheSettingsHash(t *testing.T) {
+	h := newHistory(t)
+	wantChange := func(what string, want bool, change func()) {
+		t.Helper()
+		before := h.view().SettingsHash()
+		if change(); (h.view().SettingsHash() != before) != want {
+			t.Errorf("%s changes the hash: %v", what, !want)
+		}
+	}
+	wantChange("a node", false, func() { h.register("a", "1") })
+	wantChange("an eviction", true, func() { h.must(evictCommand("a", "")) })
+	wantChange("the configuration", true, func() { h.requireSecret("b") })
+	wantChange("a secret", true, func() { h.requireSecret("c") })
+}

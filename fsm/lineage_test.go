@@ -60,3 +60,13 @@ func TestASkimEndsAtTheFirstBytesThatNoSnapshotHas(t *testing.T) {
 		}
 	}
 }
+
+// A state of the first leadership at the index where the second begins is of another history.
+func TestALeadershipEndsBeforeTheNextBegins(t *testing.T) {
+	lineage := Lineage{{Id: 1, FirstIndex: 1}, {Id: 2, FirstIndex: 10}}
+	for index, want := range map[uint64]bool{9: true, 10: false, 11: false} {
+		if got := lineage.Continues(1, index); got != want {
+			t.Errorf("it continues index %d of the first leadership: %v", index, got)
+		}
+	}
+}

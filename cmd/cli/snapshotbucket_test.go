@@ -101,3 +101,27 @@ func TestALargeStreamIsKeptInAFile(t *testing.T) {
 		t.Error("a stream over the limit is kept")
 	}
 }
+
+func TestALargeStreamLeavesNoFile(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	kept := &spool{from: strings.NewReader("more"), size: spoolMemoryBytes}
+	defer kept.close()
+	must.Value(io.Copy(io.Discard, kept))
+	if left := must.Value(os.ReadDir(dir)); kept.file == nil || len(left) > 0 {
+		t.Errorf("the file is %v, and TMPDIR has %v", kept.file, left)
+	}
+}
+
+func TestAnErrorSaysThatTheNewestSnapshotIsDamaged(t *testing.T) {
+	isolate(t)
+	storage, whole := bucketWith(t), savedState(t)
+	store := func(leadership uint32, index uint64, content []byte) {
+		info := fsm.SnapshotInfo{ClusterID: "c1", Index: index, Lineage: fsm.Lineage{{Id: leadership}}}
+		storage.Store(bucket.ObjectURL("s3://backups", content, info, bucket.Origin{ReplicaID: "cp-1", At: time.Now()}), content, time.Now())
+	}
+	store(2, 900, whole[:len(whole)-1])
+	wantParts(t, runLine(t, "", "snapshot inspect s3://backups", ExitFailed).stderr, "the newest snapshot, s3://backups/c1/", "names the others")
+	store(1, 410, whole) // Only the damaged object could tell whether it continues this one.
+	wantParts(t, runLine(t, "", "snapshot inspect s3://backups", ExitFailed).stderr, "cannot tell which snapshot is the newest")
+}

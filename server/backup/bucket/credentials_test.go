@@ -156,3 +156,24 @@ func TestAPodsTokenGoesToTheEndpointOfTheEnvironment(t *testing.T) {
 		t.Errorf("the key is %q, %v", key.AccessKeyID, err)
 	}
 }
+
+func TestAKeyInTheVariablesIsTrimmed(t *testing.T) {
+	withProfiles(t, "")
+	t.Setenv("AWS_ACCESS_KEY_ID", "id\n")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "s\r\n")
+	t.Setenv("AWS_SESSION_TOKEN", "t\n")
+	if _, key, err := bucket.ForCommand(config.S3{})(t.Context()); err != nil || key.AccessKeyID != "id" || key.SecretAccessKey != "s" || key.SessionToken != "t" {
+		t.Errorf("the key is %q, %q and %q, %v", key.AccessKeyID, key.SecretAccessKey, key.SessionToken, err)
+	}
+}
+
+func TestAnErrorHidesASessionToken(t *testing.T) {
+	stub, _ := started(t)
+	stub.SetEnvironment(t)
+	t.Setenv("AWS_SESSION_TOKEN", "of-a-session")
+	stub.Override(func(w http.ResponseWriter, r *http.Request) {
+		s3stub.Refuse(w, http.StatusForbidden, "ExpiredToken", r.Header.Get("X-Amz-Security-Token")+" has expired")
+	})
+	_, err := open(t, bucket.ForCommand(config.S3{})).List(t.Context(), "s3://backups", false)
+	wantError(t, err, "ExpiredToken: (hidden) has expired")
+}

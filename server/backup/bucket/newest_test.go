@@ -184,3 +184,23 @@ func TestTheNamesOfAnOlderVersionLeaveNoDoubtUnsaid(t *testing.T) {
 		}
 	}
 }
+
+// The head's lineage does not reach the first object, so that of the object before the fork is read too.
+func TestAForkIsFoundInALongHistory(t *testing.T) {
+	l := newTimeline()
+	uploadAfter := func(count int, step func()) {
+		for range count {
+			step()
+		}
+		l.upload("s3://b", time.Time{}, time.Time{})
+	}
+	uploadAfter(1, l.change)
+	uploadAfter(200, l.elect)
+	image := l.copyDisk()
+	uploadAfter(5, l.change)
+	l.startFrom(image)
+	uploadAfter(200, l.elect)
+	if got, err := NewestOfEachHistory(slices.Clone(l.objects), l.readLineage); err != nil || !slices.Equal(got, l.objects[2:]) {
+		t.Errorf("the newest are %v, %v", got, err)
+	}
+}

@@ -125,8 +125,8 @@ func snapshotInfo(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 // restoreStream is the server's side of a RestoreSnapshot call.
 type restoreStream = grpc.ClientStreamingServer[slimcppb.RestoreSnapshotRequest, slimcppb.RestoreSnapshotResponse]
 
-// maxSourceBytes bounds the source of a restore in the audit log.
-const maxSourceBytes = 300
+// maxSourceBytes keeps the source of a restore short enough that the audit log does not cut off its end.
+const maxSourceBytes = 240
 
 // observedRestore is a restoreStream that remembers its options, for the audit log.
 type observedRestore struct {

@@ -58,7 +58,8 @@ func TestHowTos(t *testing.T) {
 				return strings.Contains(s.shell(workstation, "slim-cp cluster status"), "quorum lost")
 			})
 		},
-	}, "Upload with systemd", "Upload in Kubernetes", "Find a snapshot in the bucket") // test/deploy has an S3 server for these.
+	}, "Upload with systemd", "Upload in Kubernetes", "Find a snapshot in the bucket",
+		"Rebuild from the bucket and the key") // test/deploy has an S3 server for these.
 	s.wantServed(f, links)
 
 	s.kill("cp-3")

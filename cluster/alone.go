@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
@@ -15,7 +14,7 @@ import (
 // These errors reject operations that need a cluster of several replicas.
 var (
 	errAlone          = errors.New("this replica has no cluster section")
-	errLoneMembership = fmt.Errorf("%w: %w", ErrMembership, errAlone)
+	errLoneMembership = refusef("%w", errAlone)
 )
 
 // loneReplica stands in for the cluster port, the other voters and the membership changes in a replica

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 )
 
 // changeLock serialises membership changes and restores. Raft makes one change at a time, and the
@@ -37,7 +36,7 @@ func (c *changeLock) lock(ctx context.Context) error {
 }
 
 func errChangeInProgress(ctx context.Context) error {
-	return fmt.Errorf("%w: another change of the cluster is under way: %w", ErrMembership, ctx.Err())
+	return refusef("another change of the cluster is under way: %w", ctx.Err())
 }
 
 func (c *changeLock) unlock() { <-c.semaphore }

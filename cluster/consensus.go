@@ -83,7 +83,7 @@ func (c consensus) findMember(nameOrID string) (Member, error) {
 	case 0:
 		return Member{}, fmt.Errorf("%w: %.100q is neither the name nor the id of a member", ErrUnknownReplica, nameOrID)
 	}
-	return Member{}, fmt.Errorf("%w: %d members are called %q, give the id of one", ErrMembership, len(found), nameOrID)
+	return Member{}, refusef("%d members are called %q, give the id of one", len(found), nameOrID)
 }
 
 // errIfOnlyMember returns an error if this replica is the only member, so that no other can take over from it.
@@ -91,8 +91,8 @@ func (c consensus) errIfOnlyMember() error {
 	if len(c.members()) > 1 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is the only member of its cluster: have another replica join first "+
-		"(to give up the cluster, stop this replica and set its data directory aside)", ErrMembership, c.ownID)
+	return refusef("%s is the only member of its cluster: have another replica join first "+
+		"(to give up the cluster, stop this replica and set its data directory aside)", c.ownID)
 }
 
 // addressInRaft returns the address under which a replica is stored in Raft's current configuration:

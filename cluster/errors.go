@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
@@ -65,3 +66,8 @@ var (
 	// ErrUnknownReplica: no member has that name or id.
 	ErrUnknownReplica = errors.New("no such replica")
 )
+
+// refusef returns an error that matches ErrMembership, and whose text is only the reason.
+func refusef(format string, args ...any) error {
+	return fmt.Errorf("%w%.0w", fmt.Errorf(format, args...), ErrMembership)
+}

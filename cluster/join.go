@@ -13,7 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/peer"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // reachTimeout is the timeout for reaching another replica, as when the leader connects back to a joiner.
@@ -25,10 +25,10 @@ func (m *membership) init(ctx context.Context) error {
 		switch {
 		case m.dir.ClusterID() != "": // This replica is a member already: there is nothing to check.
 		case err != nil && m.options.Peers.StrictInit && address != m.options.Peers.Advertise:
-			return fmt.Errorf("%w: %s does not answer, and may have a cluster: start it, or turn cluster.strict_init off: %w",
-				ErrMembership, address, err)
+			return refusef("%s does not answer, and may have a cluster: start it, or turn cluster.strict_init off: %w",
+				address, err)
 		case err == nil && description.GetReplicaId() != m.raft.ownID && description.GetClusterId() != "":
-			return fmt.Errorf("%w: %s is a member of cluster %s: join it instead", ErrMembership, address, description.GetClusterId())
+			return refusef("%s is a member of cluster %s: join it instead", address, description.GetClusterId())
 		}
 	}
 	return m.bootstrap(ctx)
@@ -42,13 +42,13 @@ func (m *membership) bootstrap(ctx context.Context) error {
 	defer m.changeLock.unlock()
 	if len(m.raft.members()) == 0 {
 		if joining := m.dir.OwnOrJoiningClusterID(); joining != "" {
-			return fmt.Errorf("%w: this replica is joining cluster %s: let it join that, or set its data directory aside", ErrMembership, joining)
+			return refusef("this replica is joining cluster %s: let it join that, or set its data directory aside", joining)
 		}
 		if held := m.bootstrapPromise; held.replicaID != m.raft.ownID && time.Now().Before(held.expiresAt) {
-			return fmt.Errorf("%w: %s is forming the cluster, and this replica will join it", ErrMembership, held.replicaID)
+			return refusef("%s is forming the cluster, and this replica will join it", held.replicaID)
 		}
 		if err := m.dir.UndoInterruptedBootstrap(); err != nil {
-			return fmt.Errorf("%w: %w", ErrMembership, err)
+			return refusef("%w", err)
 		}
 		configuration := raft.Configuration{Servers: []raft.Server{{
 			Suffrage: raft.Voter, ID: raft.ServerID(m.raft.ownID), Address: raft.ServerAddress(m.options.Peers.Advertise),
@@ -78,20 +78,20 @@ func (m *membership) joinVia(ctx context.Context, address, via string) error {
 	defer cancel()
 	description, err := m.identifyReplicaAt(ctx, address, via)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrMembership, err)
+		return refusef("%w", err)
 	}
 	clusterID := description.GetClusterId()
 	switch own := m.dir.ClusterID(); {
 	case description.GetReplicaId() == m.raft.ownID:
-		return fmt.Errorf("%w: %s is this replica: name the cluster port of a member, and the new replica with --server", ErrMembership, address)
+		return refusef("%s is this replica: name the cluster port of a member, and the new replica with --server", address)
 	case clusterID == "" && own != "":
-		return fmt.Errorf("%w: %s is not a member of a cluster, and this replica is: the new replica must ask, so run %s",
-			ErrMembership, address, joinCommandForOther(m.options.Peers, address))
+		return refusef("%s is not a member of a cluster, and this replica is: the new replica must ask, so run %s",
+			address, joinCommandForOther(m.options.Peers, address))
 	case clusterID == "":
-		return fmt.Errorf("%w: %s is not a member of a cluster either: name the cluster port of a member", ErrMembership, address)
+		return refusef("%s is not a member of a cluster either: name the cluster port of a member", address)
 	case own != "" && own != clusterID:
-		return fmt.Errorf("%w: this replica belongs to cluster %s, %s to %s; %s",
-			ErrMembership, own, address, clusterID, adviceForTwoClusters(len(m.raft.members())))
+		return refusef("this replica belongs to cluster %s, %s to %s; %s",
+			own, address, clusterID, adviceForTwoClusters(len(m.raft.members())))
 	}
 	conn, err := m.network.ConnToAddress(address, via)
 	if err == nil {
@@ -188,9 +188,9 @@ func (m *membership) beginJoin(ctx context.Context, clusterID string) error {
 	switch own := m.dir.OwnOrJoiningClusterID(); {
 	case m.raft.hasNoCluster() || own == clusterID:
 	case own != "" && m.dir.ClusterID() == "":
-		return fmt.Errorf("%w: this replica is joining cluster %s", ErrMembership, own)
+		return refusef("this replica is joining cluster %s", own)
 	default:
-		return fmt.Errorf("%w: this replica has initialised a cluster of its own", ErrMembership)
+		return refusef("this replica has initialised a cluster of its own")
 	}
 	joins := &m.pendingJoins
 	joins.mu.Lock()

@@ -70,7 +70,7 @@ func membershipErrorFromStatus(err error, answered bool) error {
 	case code == codes.FailedPrecondition:
 		return errs.FromRemote(text, ErrMembership)
 	case code == codes.PermissionDenied, code == codes.Unimplemented, code == codes.InvalidArgument: // rejected before the change was attempted
-		return fmt.Errorf("%w: %s", ErrMembership, text)
+		return refusef("%s", text)
 	case code == codes.AlreadyExists:
 		return errs.FromRemote(text, ErrDuplicate)
 	case code == codes.NotFound:

@@ -134,7 +134,7 @@ func (m *membership) changeFollower(ctx context.Context, nameOrID string, change
 			if err := m.raft.errIfOnlyMember(); err != nil {
 				return err
 			}
-			return fmt.Errorf("%w: %s leads: transfer the leadership first", ErrMembership, member.ReplicaID)
+			return refusef("%s leads: transfer the leadership first", member.ReplicaID)
 		}
 		return change(member)
 	})
@@ -257,10 +257,10 @@ func (m *membership) makeVoter(ctx context.Context, member Member) error {
 		return nil
 	}
 	if m.store.View().ReplicaRemoved(member.ReplicaID) {
-		return fmt.Errorf("%w: %s was removed from the cluster", ErrMembership, member.ReplicaID)
+		return refusef("%s was removed from the cluster", member.ReplicaID)
 	}
 	if status := m.poller.poll(ctx, []Member{member})[0]; !status.Healthy {
-		return fmt.Errorf("%w: %s cannot vote yet: %s", ErrMembership, member.ReplicaID, status.Problem)
+		return refusef("%s cannot vote yet: %s", member.ReplicaID, status.Problem)
 	}
 	return m.changeRaftConfig(ctx, "promote "+member.ReplicaID, func() raft.IndexFuture {
 		return m.raft.AddVoter(raft.ServerID(member.ReplicaID), m.raft.addressInRaft(member.ReplicaID, member.Address), 0, changeTimeout)

@@ -24,7 +24,7 @@ func (m *membership) admitMember(ctx context.Context, request *slimcppb.JoinRequ
 	// It is not enough that the new address answers with a proof of membership, since an
 	// unauthenticated client there could relay the handshake to the real member.
 	if member, ok := m.raft.member(request.GetReplicaId()); ok && member.Address != request.GetAdvertise() && rpcnet.DisconnectNonMember(ctx, time.Second) {
-		return nil, fmt.Errorf("%w: %w: only %s can change its address", ErrMembership, peer.ErrUnproven, member.ReplicaID)
+		return nil, refusef("%w: only %s can change its address", peer.ErrUnproven, member.ReplicaID)
 	}
 	if leading, _ := m.leader.leadingTerm(); !leading {
 		return m.forwardJoin(ctx, request)
@@ -61,16 +61,16 @@ func (m *membership) forwardJoin(ctx context.Context, request *slimcppb.JoinRequ
 func (m *membership) validateJoin(ctx context.Context, request *slimcppb.JoinRequest) error {
 	view, id := m.store.View(), request.GetReplicaId()
 	if err := peer.CheckNames(request.GetBootId(), request.GetAdvertise(), request.GetVersion()); err != nil {
-		return fmt.Errorf("%w: %w", ErrMembership, err)
+		return refusef("%w", err)
 	}
 	switch {
 	case !replicaIDPattern.MatchString(id):
-		return fmt.Errorf("%w: %.100q is not a replica id", ErrMembership, id)
+		return refusef("%.100q is not a replica id", id)
 	case view.ReplicaRemoved(id):
-		return fmt.Errorf("%w: %s was removed from cluster %s: set its data directory aside and let it join again", ErrMembership, id, m.dir.ClusterID())
+		return refusef("%s was removed from cluster %s: set its data directory aside and let it join again", id, m.dir.ClusterID())
 	case request.GetSchema() < view.ActiveSchema():
-		return fmt.Errorf("%w: %s (version %s) knows schema %d, the cluster uses %d: upgrade it first",
-			ErrMembership, id, request.GetVersion(), request.GetSchema(), view.ActiveSchema())
+		return refusef("%s (version %s) knows schema %d, the cluster uses %d: upgrade it first",
+			id, request.GetVersion(), request.GetSchema(), view.ActiveSchema())
 	}
 	present, known := m.raft.member(id)
 	if known && present.Address != request.GetAdvertise() && m.trust.OtherProcessAt(ctx, present.Address, id, request.GetBootId()) {
@@ -79,11 +79,11 @@ func (m *membership) validateJoin(ctx context.Context, request *slimcppb.JoinReq
 	// A removed replica's name is blocked only if certificates are bound to names, since only then is a
 	// name a credential.
 	if name := fsm.ReplicaName(id); !known && m.options.Peers.Identity.Mode == IdentityRequire && view.NameDenied(name) {
-		return fmt.Errorf("%w: a replica named %s was removed, and its certificate may still be valid: run \"slim-cp cluster allow %s\" on a member, then join again",
-			ErrMembership, name, name)
+		return refusef("a replica named %s was removed, and its certificate may still be valid: run \"slim-cp cluster allow %s\" on a member, then join again",
+			name, name)
 	}
 	if _, replaces := m.findPredecessor(id, request.GetAdvertise()); !known && len(m.raft.members()) >= maxReplicas && (!replaces || len(m.raft.members()) > maxReplicas) {
-		return fmt.Errorf("%w: the cluster has %d replicas, at most %d are accepted", ErrMembership, len(m.raft.members()), maxReplicas)
+		return refusef("the cluster has %d replicas, at most %d are accepted", len(m.raft.members()), maxReplicas)
 	}
 	// The joiner's address may have belonged to another member. That is no obstacle: if the joiner
 	// answers there, it has the address now.
@@ -101,12 +101,12 @@ func (m *membership) checkReachable(ctx context.Context, request *slimcppb.JoinR
 	}
 	conn, answer, err := m.trust.Port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, wanted, []string{request.GetAdvertise()})
 	if err != nil {
-		return fmt.Errorf("%w: the leader %s cannot reach %s at %s, which it advertises: %w",
-			ErrMembership, m.raft.ownID, request.GetReplicaId(), request.GetAdvertise(), err)
+		return refusef("the leader %s cannot reach %s at %s, which it advertises: %w",
+			m.raft.ownID, request.GetReplicaId(), request.GetAdvertise(), err)
 	}
 	_ = conn.Close()
 	if answer.GetReplicaId() != request.GetReplicaId() || answer.GetBootId() != request.GetBootId() {
-		return fmt.Errorf("%w: at %s, which %s advertises, runs %s", ErrMembership,
+		return refusef("at %s, which %s advertises, runs %s",
 			request.GetAdvertise(), request.GetReplicaId(), cmp.Or(answer.GetReplicaId(), "another program"))
 	}
 	return nil

@@ -24,7 +24,7 @@ var errNotYet = errors.New("not yet")
 // has the code FailedPrecondition, or Aborted if it may pass.
 func (s replicaService) ConfirmRepair(ctx context.Context, request *slimcppb.ConfirmRepairRequest) (*slimcppb.ConfirmRepairResponse, error) {
 	lacks, err := s.membership.confirmRepair(ctx, request)
-	text := strings.TrimPrefix(fmt.Sprint(err), ErrMembership.Error()+": ")
+	text := fmt.Sprint(err)
 	switch {
 	case err == nil:
 		return &slimcppb.ConfirmRepairResponse{ClusterId: s.dir.ClusterID(), Lacks: lacks}, nil
@@ -71,7 +71,7 @@ func (m *membership) confirmRepair(ctx context.Context, request *slimcppb.Confir
 func (m *membership) memberToRepair(ctx context.Context, request *slimcppb.ConfirmRepairRequest) (Member, error) {
 	caller, view := request.GetCaller(), m.store.View()
 	if err := peer.CheckNames(caller.GetReplicaId(), caller.GetAdvertise(), request.GetClusterId()); err != nil {
-		return Member{}, fmt.Errorf("%w: %w", ErrMembership, err)
+		return Member{}, refusef("%w", err)
 	}
 	old, stillRuns := m.raft.member(caller.GetReplicaId())
 	if !stillRuns {
@@ -80,17 +80,17 @@ func (m *membership) memberToRepair(ctx context.Context, request *slimcppb.Confi
 	record, known := view.Replica(old.ReplicaID)
 	switch name := fsm.ReplicaName(caller.GetReplicaId()); {
 	case CallerReplica(ctx) != caller.GetReplicaId():
-		return old, fmt.Errorf("%w: %s asks for %s", ErrMembership, CallerReplica(ctx), caller.GetReplicaId())
+		return old, refusef("%s asks for %s", CallerReplica(ctx), caller.GetReplicaId())
 	case request.GetClusterId() != "" && request.GetClusterId() != m.dir.ClusterID():
-		return old, fmt.Errorf("%w: its files are of cluster %s, and %s leads %s", ErrMembership, request.GetClusterId(), m.raft.ownID, m.dir.ClusterID())
+		return old, refusef("its files are of cluster %s, and %s leads %s", request.GetClusterId(), m.raft.ownID, m.dir.ClusterID())
 	case old.Address != caller.GetAdvertise() || old.ReplicaID == "":
-		return old, fmt.Errorf("%w: no member named %s is at %s: it was removed, or is a copy; after a recovery, start it with an empty data directory", ErrMembership, name, caller.GetAdvertise())
+		return old, refusef("no member named %s is at %s: it was removed, or is a copy; after a recovery, start it with an empty data directory", name, caller.GetAdvertise())
 	case !m.options.Peers.Autopilot.DeadServerCleanup:
-		return old, fmt.Errorf("%w: autopilot.dead_server_cleanup is off", ErrMembership)
+		return old, refusef("autopilot.dead_server_cleanup is off")
 	case known && record.Demoted:
-		return old, fmt.Errorf("%w: an operator has demoted %s, and its successor would vote", ErrMembership, name)
+		return old, refusef("an operator has demoted %s, and its successor would vote", name)
 	case caller.GetSchema() < view.ActiveSchema():
-		return old, fmt.Errorf("%w: it knows schema %d, and the cluster uses %d: upgrade it", ErrMembership, caller.GetSchema(), view.ActiveSchema())
+		return old, refusef("it knows schema %d, and the cluster uses %d: upgrade it", caller.GetSchema(), view.ActiveSchema())
 	}
 	if !stillRuns { // A member that still runs may be unable to prove that it is one. It asks again when it has stopped.
 		if err := m.validateJoin(ctx, caller); err != nil {
@@ -99,7 +99,7 @@ func (m *membership) memberToRepair(ctx context.Context, request *slimcppb.Confi
 	}
 	switch status := m.poller.poll(ctx, []Member{old})[0]; {
 	case status.Answers() && status.BootID != caller.GetBootId():
-		return old, fmt.Errorf("%w: %s runs in another process, so this is a copy", ErrMembership, old.ReplicaID)
+		return old, refusef("%s runs in another process, so this is a copy", old.ReplicaID)
 	case status.Healthy:
 		return old, fmt.Errorf("%s is healthy%.0w", old.ReplicaID, errNotYet)
 	}

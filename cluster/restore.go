@@ -86,7 +86,7 @@ func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force boo
 		return fsm.SnapshotInfo{}, err
 	}
 	if !r.restoreMu.TryLock() {
-		return fsm.SnapshotInfo{}, fmt.Errorf("%w: another restore is under way", ErrMembership)
+		return fsm.SnapshotInfo{}, refusef("another restore is under way")
 	}
 	defer r.restoreMu.Unlock()
 	// Receive the file before taking the change lock, so that an operator's slow network blocks nothing else.
@@ -238,7 +238,7 @@ func (r *Replica) restoreInRaft(meta *raft.SnapshotMeta, file io.Reader, generat
 	case r.raft.State() != raft.Leader || errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return fmt.Errorf("%w: nothing was restored: %w", ErrNoLeader, err)
 	}
-	return fmt.Errorf("%w: nothing was restored: %w", ErrMembership, err)
+	return refusef("nothing was restored: %w", err)
 }
 
 // stopForOpenRestore stops the replica, and returns the error for the operator who has asked for the restore.

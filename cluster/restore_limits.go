@@ -48,7 +48,7 @@ func (r *Replica) checkCanRestore(ctx context.Context, received datadir.StagedFi
 	// The leader also keeps the rewritten file for a while, and the present state for the undo.
 	needed := uint64(size) + restoreReserveBytes
 	if lack := lackOfRoom(r.dir.FreeBytes(), needed+uint64(size)+uint64(present)); lack != "" {
-		return fmt.Errorf("%w: nothing was restored: the leader %s %s", ErrMembership, r.ReplicaID(), lack)
+		return refusef("nothing was restored: the leader %s %s", r.ReplicaID(), lack)
 	}
 	patience, cancel := context.WithTimeout(ctx, restoreCheckTimeout)
 	defer cancel()
@@ -74,7 +74,7 @@ func checkMajorityCanRestore(members []MemberStatus, leaderID string, neededByte
 	if able > voters/2 {
 		return nil
 	}
-	return fmt.Errorf("%w: nothing was restored, since only %d of %d voters could take it: %s", ErrMembership, able, voters, strings.Join(obstacles, "; "))
+	return refusef("nothing was restored, since only %d of %d voters could take it: %s", able, voters, strings.Join(obstacles, "; "))
 }
 
 // lackOfRoom returns what a disk lacks, or "" if it has the room or does not tell.

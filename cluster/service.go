@@ -75,7 +75,7 @@ func (s replicaService) Pledge(ctx context.Context, request *slimcppb.BootstrapP
 func (s replicaService) Release(ctx context.Context, request *slimcppb.ReleaseRequest) (*slimcppb.ReleaseResponse, error) {
 	s.setAnsweredHeader(ctx)
 	if caller := CallerReplica(ctx); caller != request.GetReplicaId() {
-		return nil, membershipErrorToStatus(fmt.Errorf("%w: %s asks to remove %s", ErrMembership, caller, peer.Shorten(request.GetReplicaId())))
+		return nil, membershipErrorToStatus(refusef("%s asks to remove %s", caller, peer.Shorten(request.GetReplicaId())))
 	}
 	if err := s.membership.remove(ctx, request.GetReplicaId()); err != nil {
 		return nil, membershipErrorToStatus(err)

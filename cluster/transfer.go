@@ -36,7 +36,7 @@ func (m *membership) transferLeadership(ctx context.Context, nameOrID string) (t
 	}
 	term := m.raft.CurrentTerm()
 	if failed, ok := m.failedTransferTerms[target.ReplicaID]; ok && failed == term {
-		return "", fmt.Errorf("%w: a transfer to %s failed in this term already, name another one", ErrMembership, target.ReplicaID)
+		return "", refusef("a transfer to %s failed in this term already, name another one", target.ReplicaID)
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -89,7 +89,7 @@ func (m *membership) tellToLead(ctx context.Context, target MemberStatus) error 
 	case errors.Is(err, raft.ErrNotLeader):
 		return fmt.Errorf("%w: %w", ErrNotLeader, err)
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
-		return fmt.Errorf("%w: %w", ErrMembership, err)
+		return refusef("%w", err)
 	case m.raft.State() == raft.Follower: // The library has timed out while this replica stores the new term.
 		return nil
 	}
@@ -137,7 +137,7 @@ func (m *membership) transferTarget(ctx context.Context, nameOrID string) (Membe
 		}
 		problem := status.WhyCannotLead(m.raft.LastIndex())
 		if named && problem != "" {
-			return MemberStatus{}, fmt.Errorf("%w: %s cannot lead: %s", ErrMembership, status.ReplicaID, problem)
+			return MemberStatus{}, refusef("%s cannot lead: %s", status.ReplicaID, problem)
 		}
 		if refused, ok := m.failedTransferTerms[status.ReplicaID]; ok && refused == term {
 			failed = fmt.Sprintf("; a transfer to %s failed, it can be tried again in another term", status.ReplicaID)
@@ -158,7 +158,7 @@ func (m *membership) transferTarget(ctx context.Context, nameOrID string) (Membe
 	if err := m.raft.errIfOnlyMember(); err != nil {
 		return MemberStatus{}, err
 	}
-	return MemberStatus{}, fmt.Errorf("%w: no other voter is healthy and up to date%s", ErrMembership, failed)
+	return MemberStatus{}, refusef("no other voter is healthy and up to date%s", failed)
 }
 
 // leadsBetterThan reports whether a member is a better successor than another. What counts first is that

@@ -46,9 +46,12 @@ func (a *applier) syncReportedLinks(node *Node, reported []*slimcppb.ReportedLin
 }
 
 // setLinkPending resets a link to pending with a new revision, so that its source dials it again.
-func (a *applier) setLinkPending(old *Link, why string) {
+func (a *applier) setLinkPending(old *Link, why string) { a.setLinkPendingAfter(old, why, nil) }
+
+// setLinkPendingAfter is setLinkPending for a reason that quotes a failed dial.
+func (a *applier) setLinkPendingAfter(old *Link, why string, failed *slimcppb.FailedDial) {
 	link := *old
-	link.Status, link.StatusMessage, link.Acked = LinkPending, why, false
+	link.Status, link.StatusMessage, link.FailedDial, link.Acked = LinkPending, why, failed, false
 	a.bumpLinkRevision(&link)
 	a.setLink(&link)
 }
@@ -94,7 +97,7 @@ func (a *applier) applyClaim(link *Link, node *Node, messageID string) {
 func (a *applier) setLinkApplied(old *Link, destination, messageID string) {
 	link := *old
 	link.DestNode = destination
-	link.Status, link.StatusMessage, link.Acked = LinkApplied, "", true
+	link.Status, link.StatusMessage, link.FailedDial, link.Acked = LinkApplied, "", nil, true
 	link.Failures, link.DisputedBy, link.Tried, link.Exhausted = 0, "", nil, false
 	link.ReachedAt, link.Avoided, link.HungAt, link.Unclaimed = a.now(), false, 0, false
 	if node, ok := a.Node(destination); ok && node.Drained() && destination != link.EndpointNode && link.MovedFrom != "" {
@@ -114,13 +117,16 @@ func (a *applier) applyLinkAck(node *Node, ack *slimcppb.LinkAck) {
 		return
 	}
 	changed := *link
-	changed.UpdatedAt, changed.HungAt = a.now(), 0
+	changed.UpdatedAt, changed.HungAt, changed.FailedDial = a.now(), 0, nil
 	if ack.GetSuccess() {
 		// A successful ack does not confirm the accepting end: a node also acknowledges the dial of a
 		// link id whose old connection is still closing (protocol L5).
 		changed.Status, changed.StatusMessage, changed.Acked = LinkConnecting, "", true
 	} else {
 		changed.Status, changed.StatusMessage, changed.Acked = LinkFailed, ack.GetError(), false
+		if failed := ack.GetFailedDial(); failed != nil && a.meta.ActiveSchema >= failedDialSchema {
+			changed.FailedDial = &slimcppb.FailedDial{Fault: failed.GetFault(), TunnelWithoutProxy: failed.GetTunnelWithoutProxy()}
+		}
 		changed.Failures++
 		changed.Avoided = link.Avoided || a.avoidsAfterFailedDial(link)
 	}
@@ -190,7 +196,7 @@ func (a *applier) replaceLink(command *slimcppb.ReplaceLink) Result {
 func (a *applier) dialWithFullState(old *Link, exhausted bool) string {
 	link := *old
 	link.FullState, link.Tried, link.Exhausted = true, nil, exhausted || link.Exhausted
-	a.setLinkPending(&link, "dialled with the node's own settings: "+old.StatusMessage)
+	a.setLinkPendingAfter(&link, "dialled with the node's own settings: "+old.StatusMessage, old.FailedDial)
 	return link.ID
 }
 
@@ -327,7 +333,7 @@ func (a *applier) changeLinkEndpoint(old *Link, to endpoint) {
 // deleteLink marks a link as deleted. If its source is connected, that node still has to close the connection.
 func (a *applier) deleteLink(old *Link, why string) {
 	link := *old
-	link.Status, link.StatusMessage, link.Acked, link.DisputedBy = LinkDeleted, why, false, ""
+	link.Status, link.StatusMessage, link.FailedDial, link.Acked, link.DisputedBy = LinkDeleted, why, nil, false, ""
 	source, known := a.Node(link.SourceNode)
 	link.Gone = !known || !source.Connected()
 	a.bumpLinkRevision(&link)

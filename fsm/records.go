@@ -242,6 +242,9 @@ type Link struct {
 
 	Status        LinkStatus
 	StatusMessage string
+	// FailedDial is the cause of the failed dial that StatusMessage reports or quotes, or else nil. It
+	// is also nil for a failure from before failedDialSchema.
+	FailedDial *slimcppb.FailedDial
 	// Acked is true if the source has acknowledged the dial at the current SourceRevision.
 	Acked bool
 	// SourceRevision and DestRevision are the log indexes at which each end's connection may last have

@@ -16,6 +16,9 @@ func (t *tables) HasOldSchema() bool {
 // lineageSchema is the first schema in which the state has a lineage.
 const lineageSchema = 12
 
+// failedDialSchema is the first schema in which a link has the cause of its failed dial.
+const failedDialSchema = 12
+
 // lastCredentialSchema is the first schema in which a node without a session keeps the credential of its
 // last one.
 const lastCredentialSchema = 12

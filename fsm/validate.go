@@ -190,6 +190,9 @@ func (v *validator) validateLinks() {
 		if _, known := slimcppb.AuthMethod_name[int32(link.AuthMethod)]; !known {
 			v.addProblem("link %s has the authentication method %d, which there is not", link.ID, link.AuthMethod)
 		}
+		if link.FailedDial != nil && v.meta.ActiveSchema < failedDialSchema {
+			v.addProblem("link %s has the cause of a failed dial, which schema %d does not know", link.ID, v.meta.ActiveSchema)
+		}
 		v.checkIndex(link.SourceRevision, "the revision of link %s at its source", link.ID)
 		v.checkIndex(link.DestRevision, "the revision of link %s at its end", link.ID)
 		v.checkIndex(link.HungAt, "the hung dial of link %s", link.ID)

@@ -2,6 +2,7 @@ package northbound
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/google/uuid"
@@ -19,6 +20,13 @@ const RequestIDKey = "slimcp-request-id"
 
 // isCallFromReplica reports whether a call came over the cluster port.
 func isCallFromReplica(ctx context.Context) bool { return cluster.CallerReplica(ctx) != "" }
+
+// isOwnCommand reports whether a call comes from the command slim-cp, and not from slimctl or a program.
+func isOwnCommand(ctx context.Context) bool {
+	return slices.ContainsFunc(metadata.ValueFromIncomingContext(ctx, "user-agent"), func(agent string) bool {
+		return strings.HasPrefix(agent, "slim-cp ")
+	})
+}
 
 // callerForAuditLog returns who made a call, what action it requested and on what, in the form that a
 // command of the Raft log stores.

@@ -112,7 +112,7 @@ func raftRoleOf(member cluster.MemberStatus, leaderID string) slimcppb.ReplicaRo
 // requireCluster returns an error if the service has no cluster.
 func (s *Service) requireCluster() error {
 	if s.cluster == nil {
-		return s.grpcStatusOf(fmt.Errorf("%w: this replica has none", cluster.ErrMembership))
+		return s.grpcStatusOf(errorWithText(cluster.ErrMembership, "this replica has no cluster section"))
 	}
 	return nil
 }
@@ -244,7 +244,7 @@ func (s *Service) joinProgress(ctx context.Context) (*slimcppb.JoinProgress, err
 	progress.Role = raftRoleOf(*own, seen.LeaderID)
 	switch {
 	case own.Corruption != "" || own.DiskProblem != "":
-		return nil, fmt.Errorf("%w: %s is a member, but takes no part: %s", cluster.ErrMembership, own.ReplicaID, own.Problem)
+		return nil, errorWithText(cluster.ErrMembership, "%s is a member, but takes no part: %s", own.ReplicaID, own.Problem)
 	case own.Voter && seen.LeaderWorks:
 		progress.Line, progress.Done = "votes", true
 	case own.Voter:

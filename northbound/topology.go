@@ -104,9 +104,9 @@ func (s *Service) AddTopologyLink(ctx context.Context, request *controlplanepb.A
 	_, err := s.mutate(ctx, mutation{
 		auditAction:    "add topology link",
 		auditKeyValues: []any{"group_a", a, "group_b", b, "segment", segment},
-		argErr:         cmp.Or(checkNewTopologyLink(a, b), checkNameLength("segment", segment)),
+		argErr:         cmp.Or(checkNewTopologyLink(termsOf(ctx), a, b), checkNameLength("segment", segment)),
 		validate: func(view *fsm.View) error {
-			response.Warnings = missingGroupWarnings(view, a, b)
+			response.Warnings = missingGroupWarnings(view, termsOf(ctx), a, b)
 			return s.checkEditIsGuarded(ctx, view, segment, func(edges [][2]string) [][2]string { return append(edges, edgeOf(a, b)) })
 		},
 		command: &slimcppb.Command{Payload: &slimcppb.Command_AddEdge{
@@ -123,7 +123,7 @@ func (s *Service) RemoveTopologyLink(ctx context.Context, request *controlplanep
 	_, err := s.mutate(ctx, mutation{
 		auditAction:    "remove topology link",
 		auditKeyValues: []any{"group_a", a, "group_b", b, "segment", segment},
-		argErr:         cmp.Or(checkLinkGroups(a, b), checkNameLength("segment", segment)),
+		argErr:         cmp.Or(checkLinkGroups(termsOf(ctx), a, b), checkNameLength("segment", segment)),
 		validate: func(view *fsm.View) error {
 			return s.checkEditIsGuarded(ctx, view, segment, func(edges [][2]string) [][2]string {
 				return slices.DeleteFunc(edges, func(edge [2]string) bool { return edge == edgeOf(a, b) })
@@ -143,19 +143,19 @@ func (s *Service) RemoveTopologyLink(ctx context.Context, request *controlplanep
 // edgeOf returns two groups in the order in which a segment stores them.
 func edgeOf(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
 
-func checkLinkGroups(a, b string) error {
+func checkLinkGroups(words terms, a, b string) error {
 	if a == "" || b == "" {
-		return argumentError("domain_a and domain_b must not be empty")
+		return argumentError("%s must not be empty", words.both)
 	}
-	return cmp.Or(checkNameLength("domain_a", a), checkNameLength("domain_b", b))
+	return cmp.Or(checkNameLength(words.a, a), checkNameLength(words.b, b))
 }
 
-func checkNewTopologyLink(a, b string) error {
-	if err := checkLinkGroups(a, b); err != nil {
+func checkNewTopologyLink(words terms, a, b string) error {
+	if err := checkLinkGroups(words, a, b); err != nil {
 		return err
 	}
 	if a == b {
-		return argumentError("domain_a and domain_b are both '%s': a domain cannot be linked with itself", a)
+		return argumentError("%s are both '%s': a %s cannot be linked with itself", words.both, a, words.group)
 	}
 	return cmp.Or(checkGroupName(a), checkGroupName(b))
 }
@@ -177,16 +177,16 @@ func checkGroupNameForTokens(group string) error {
 	return checkGroupName(group)
 }
 
-func missingGroupWarnings(view *fsm.View, groups ...string) []string {
+func missingGroupWarnings(view *fsm.View, words terms, groups ...string) []string {
 	var warnings []string
 	p := diagnose.NewLinkObstacles(view)
 	for _, group := range groups {
 		if _, registered := view.Group(group); !registered {
 			warnings = append(warnings, fmt.Sprintf(
-				"domain '%s' has no registered nodes yet; physical link will be created when nodes register", group))
+				"%s '%s' has no registered nodes yet; physical link will be created when nodes register", words.group, group))
 		}
 		if other, found := p.GroupDifferingByCase(group); found {
-			warnings = append(warnings, fmt.Sprintf("domain '%s' differs from the registered domain '%s' only by case", group, other))
+			warnings = append(warnings, fmt.Sprintf("%s '%s' differs from the registered %[1]s '%[3]s' only by case", words.group, group, other))
 		}
 	}
 	return warnings

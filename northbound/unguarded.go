@@ -3,19 +3,13 @@ package northbound
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
-
-	"google.golang.org/grpc/metadata"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // This file refuses segments that keep groups apart without a guard (protocol T4).
-
-// ownUserAgent is the first word of the user agent of the command slim-cp.
-const ownUserAgent = "slim-cp"
 
 // maxSuggestedHubs bounds the groups that a refusal suggests to trust. With more, it cannot tell the hubs.
 const maxSuggestedHubs = 8
@@ -36,10 +30,7 @@ func (s *Service) checkConfigIsGuarded(view *fsm.View, wanted *slimcppb.FleetCon
 // checkEditIsGuarded refuses a command's change of one segment that adds tenants without a guard. These
 // calls are upstream's, so only slim-cp's own command is refused.
 func (s *Service) checkEditIsGuarded(ctx context.Context, view *fsm.View, segment string, edit func([][2]string) [][2]string) error {
-	isOwnCommand := slices.ContainsFunc(metadata.ValueFromIncomingContext(ctx, "user-agent"), func(agent string) bool {
-		return strings.HasPrefix(agent, ownUserAgent+" ")
-	})
-	if !isOwnCommand || view.Guard() != nil || !s.canGuard(view, view.Fleet()) {
+	if !isOwnCommand(ctx) || view.Guard() != nil || !s.canGuard(view, view.Fleet()) {
 		return nil
 	}
 	return unguardedError(view.UnguardedByEdit(segment, edit), view.Fleet(), `first apply the output of "slim-cp topology show" with`)

@@ -21,7 +21,7 @@ func TestRedialIsShortWhereALongOneHasProvedUseless(t *testing.T) {
 		{dialfailure.ProxyFails, 5, true},
 		{dialfailure.Silent, longRedialEvery, false},
 	} {
-		if isLongRedialUseless(&fsm.Link{Failures: c.failures, StatusMessage: c.kind.Message("no")}) != c.short {
+		if isLongRedialUseless(&fsm.Link{Failures: c.failures, FailedDial: dialfailure.Cause{Kind: c.kind}.Proto()}) != c.short {
 			t.Errorf("%+v does not hold", c)
 		}
 	}

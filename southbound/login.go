@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -76,7 +75,7 @@ func (st *stream) awaitLogin(login Login) (verified bool, err error) {
 			if st.ctx.Err() != nil {
 				return false, context.Cause(st.ctx)
 			}
-			err = fmt.Errorf("%w: %s%.0w", errLogin, strings.TrimPrefix(err.Error(), errLogin.Error()+": "), err)
+			err = fmt.Errorf("%w%.0w", err, errLogin)
 			// The log entry names the address, so that a flood from other addresses does not suppress it.
 			st.log.Warn("node refused: it does not come back before it is restarted", "address", st.host(), "reason", err)
 			st.countRefusal(err)

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"strings"
-
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
@@ -75,18 +73,6 @@ func (d Dialect) vocabulary() vocabulary {
 		tlsHint:           "use a context, as with SLIM_CP_CONTEXTS_FILE=operators/admin/contexts.yaml in a generated directory, or see --" + caFileFlag,
 		isSlimCP:          true,
 	}
-}
-
-// groupWords replaces upstream's term "domain" by "group" in a replica's messages. Replicas use
-// upstream's term because other clients expect it.
-var groupWords = strings.NewReplacer("domain_a and domain_b", "the groups", "domain_name", "the group's name", "domain '", "group '", "a domain cannot", "a group cannot")
-
-// translate rewrites a replica's message in the terms of the dialect.
-func (v vocabulary) translate(text string) string {
-	if !v.isSlimCP {
-		return text
-	}
-	return groupWords.Replace(text)
 }
 
 func groupNoun() groupTermAndRPCs {

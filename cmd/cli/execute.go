@@ -85,7 +85,7 @@ func prepareCommands(command *cobra.Command, started *bool) {
 	} else if check := command.Args; check != nil && !command.HasSubCommands() {
 		command.Args = func(command *cobra.Command, args []string) error {
 			err := check(command, args)
-			if err != nil && strings.HasPrefix(err.Error(), "unknown command") { // This is the error text of cobra.NoArgs.
+			if err != nil && len(args) > 0 && command.Use == command.Name() { // Its usage names no argument.
 				return fmt.Errorf("unexpected %q: %q takes no arguments; --help lists its flags", args[0], command.CommandPath())
 			}
 			return err

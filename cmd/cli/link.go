@@ -52,7 +52,7 @@ func (t *commandTree) addLink(command *cobra.Command, a, b, segment string) erro
 		text += fmt.Sprintf(" in segment '%s'", segment)
 	}
 	for _, warning := range answer.GetWarnings() {
-		text += "\n  Warning: " + printable(t.vocabulary.translate(warning))
+		text += "\n  Warning: " + printable(warning)
 	}
 	return t.printMessage(command, text+"\n", answer, pairText(a, b))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -60,8 +59,7 @@ func (t *commandTree) ping(command *cobra.Command, request *slimcppb.PingRequest
 		ms := func(at int) float64 { return float64(trips[at]) / 1000 }
 		lines = append(lines, fmt.Sprintf("round trips: min %.1f ms, median %.1f ms, max %.1f ms", ms(0), ms(n/2), ms(n-1)))
 	}
-	verdicts := filterSlice(answer.GetLines(), func(line string) bool { return !strings.HasPrefix(line, " ") })
-	lines = append(lines, t.traceLines(answer.GetFindings(), verdicts, answer.GetLines())...)
+	lines = append(lines, t.traceLines(answer.GetFindings(), answer.GetOutline(), answer.GetLines())...)
 	if err := t.printVerdict(command, lost == 0, heading, lines, answer); err != nil || lost == 0 {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -44,7 +43,7 @@ func (j *groupJoin) redeem(ctx context.Context, line *slimcppb.InvitationLine) (
 	case codes.Aborted, codes.DeadlineExceeded, codes.Canceled:
 		return false, &exitError{ExitUnknownOutcome, errors.New(failed + " (run the same command again)")}
 	}
-	if strings.Contains(failed, "unknown authority") { // An untrusted certificate would fail again, so do not suggest a retry.
+	if dial.ReadCallFailure(err).UnknownAuthority { // An untrusted certificate would fail again, so do not suggest a retry.
 		return false, errors.New(failed + ": " + untrustedAdvice(line))
 	}
 	if j.Kubernetes && j.Via == "" {

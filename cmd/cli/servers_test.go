@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -18,6 +19,7 @@ import (
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -39,7 +41,8 @@ func silentAddress(t *testing.T) string {
 
 func noLeader(t *testing.T) string {
 	t.Helper()
-	return serve(t, &stub{fail: status.Error(codes.Unavailable, "no leader")})
+	refusal := must.Value(status.New(codes.Unavailable, "no leader").WithDetails(&errdetails.ErrorInfo{Reason: noLeaderReason}))
+	return serve(t, &stub{fail: refusal.Err()})
 }
 
 // serveUnix serves the stub on a Unix socket, and returns its endpoint.

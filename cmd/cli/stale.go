@@ -5,14 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/status"
 )
 
 // The gRPC metadata of the northbound API that requests a stale read, and reports the answer's index and age.
@@ -23,6 +26,9 @@ const (
 	ageKey         = "slimcp-age-ms"
 )
 
+// noLeaderReason is the reason in the ErrorInfo of a call that has failed for lack of a leader.
+const noLeaderReason = "NO_LEADER"
+
 func (t *commandTree) addStaleFlag(command *cobra.Command) {
 	command.Flags().BoolVar(&t.allowStale, "stale", false,
 		"show the replica's own copy, which may be old and needs no leader; its age goes to standard error")
@@ -31,10 +37,18 @@ func (t *commandTree) addStaleFlag(command *cobra.Command) {
 // withStaleHint points to --stale if a command that has the flag has failed for lack of a leader.
 func withStaleHint(command *cobra.Command, err error) error {
 	var call *callError
-	if flag := command.Flags().Lookup("stale"); flag == nil || flag.Changed || !errors.As(err, &call) || !strings.Contains(call.Error(), "no leader") {
+	if flag := command.Flags().Lookup("stale"); flag == nil || flag.Changed || !errors.As(err, &call) || !lacksLeader(call.cause) {
 		return err
 	}
 	return fmt.Errorf("%w; with --stale this command needs no leader", err)
+}
+
+// lacksLeader reports whether a replica has refused a call for lack of a leader.
+func lacksLeader(err error) bool {
+	return slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
+		info, ok := detail.(*errdetails.ErrorInfo)
+		return ok && info.GetReason() == noLeaderReason
+	})
 }
 
 // staleReadInfo records the log index and the age of a stale answer, from the response headers.

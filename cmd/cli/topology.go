@@ -70,10 +70,10 @@ func (t *commandTree) showTopology(command *cobra.Command) error {
 // changeLines describes what a new fleet configuration would change: a line for each key that differs,
 // followed by the consequences.
 func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
-	lines := mapSlice(preview.GetKeys(), fleetdoc.FormatChange)
-	return append(lines, filterSlice(preview.GetChanges(), func(line string) bool {
-		return len(lines) == 0 || !strings.HasPrefix(line, "changed: ") && !strings.HasPrefix(line, "registration_auth: ") // Drop the changes that the lines for the differing keys already show.
-	})...)
+	if len(preview.GetKeys()) == 0 {
+		return preview.GetChanges()
+	}
+	return append(mapSlice(preview.GetKeys(), fleetdoc.FormatChange), preview.GetConsequences()...)
 }
 
 func (t *commandTree) applyTopology(command *cobra.Command, flags topologyApplyFlags) error {

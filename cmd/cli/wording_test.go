@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func TestEventsCanBeFilteredByRefusal(t *testing.T) {
@@ -36,17 +38,18 @@ func TestNoLeaderPointsToStale(t *testing.T) {
 	for _, c := range []struct {
 		hasFlag bool
 		args    []string
-		message string
+		reason  string
 		want    bool
 	}{
-		{true, nil, "no leader", true},
-		{true, []string{"--stale"}, "no leader", false},
-		{false, nil, "no leader", false},
-		{true, nil, "shutting down", false},
+		{true, nil, "NO_LEADER", true},
+		{true, []string{"--stale"}, "NO_LEADER", false},
+		{false, nil, "NO_LEADER", false},
+		{true, nil, "OTHER", false},
 	} {
 		var stderr strings.Builder
 		command := &cobra.Command{Use: "list", RunE: func(*cobra.Command, []string) error {
-			return &callError{action: "list", cause: status.Error(codes.Unavailable, c.message)}
+			answer := must.Value(status.New(codes.Unavailable, "no leader").WithDetails(&errdetails.ErrorInfo{Reason: c.reason}))
+			return &callError{action: "list", cause: answer.Err()}
 		}}
 		if c.hasFlag {
 			(&commandTree{}).addStaleFlag(command)

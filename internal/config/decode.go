@@ -147,10 +147,12 @@ func (v value) decodeObject(known fields, strict bool) object {
 			decodeKey(child)
 		case len(v.problems) >= maxProblems, v.unknownKeyCount > maxUnknownKeys, child.reportOldKey():
 		default:
-			first := len(v.problems)
+			errorCount, warningCount := len(v.problems), len(v.warnings)
 			v.reportUnknown(key, child, known, strict)
-			for i := range v.problems[first:] {
-				v.problems[first+i].IsUnknownKey = true
+			for _, added := range [][]Problem{v.problems[errorCount:], v.warnings[warningCount:]} {
+				for i := range added {
+					added[i].IsUnknownKey = true
+				}
 			}
 		}
 	}

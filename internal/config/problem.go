@@ -13,7 +13,7 @@ type Problem struct {
 	Text string
 	// Warning is true if the problem does not make the file invalid.
 	Warning bool
-	// IsUnknownKey is true for an error that no other value of the key would cure.
+	// IsUnknownKey is true for a problem that no other value of the key would cure.
 	IsUnknownKey bool
 }
 

@@ -71,7 +71,7 @@ func (c *checker) adviseOnDuplicateIDs(all Findings) {
 	}
 	for _, f := range all {
 		for _, group := range f.Groups {
-			if id, ok := duplicates[group]; ok && f.Remedy == "" && strings.HasPrefix(reasons[f.Reason].remedy, "wait") {
+			if id, ok := duplicates[group]; ok && f.Remedy == "" && reasons[f.Reason].passes {
 				f.withRemedy(duplicateRemedy, id)
 			}
 		}

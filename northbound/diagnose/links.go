@@ -3,7 +3,6 @@ package diagnose
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -40,7 +39,7 @@ func (c *checker) checkLinkDown(link *fsm.Link) *Finding {
 	case reason == slimcppb.Reason_REASON_LINK_FAILED:
 		f = failedDialFinding(link, state)
 		c.adviseOnSidecarDial(f, link)
-		if strings.Contains(link.StatusMessage, dialfailure.TunnelWithoutProxy) {
+		if dialfailure.Of(link).TunnelWithoutProxy {
 			f.Remedy += fmt.Sprintf("; if node %s needs a proxy, give its sidecar HTTPS_PROXY", link.SourceNode)
 		}
 		c.adviseOnDialledNode(f, link)
@@ -78,7 +77,7 @@ func isLinkNotUp(f *Finding) bool {
 func (c *checker) adviseOnDialledNode(f *Finding, link *fsm.Link) {
 	node, ok := c.cachedNode(link.EndpointNode)
 	switch otherwise := cmp.Or(f.Remedy, reasons[f.Reason].remedy); {
-	case !ok || !suggestsStoppedNode(dialfailure.KindIn(link.StatusMessage)):
+	case !ok || !suggestsStoppedNode(dialfailure.Of(link).Kind):
 	case !node.Connected():
 		f.withRemedy("check that node %s runs, since it is not connected; if it does, %s", node.ID, otherwise)
 	case node.StartedAt.After(node.CreatedAt) && c.isRecent(node.StartedAt):
@@ -114,12 +113,14 @@ func (c *checker) linkReason(link *fsm.Link) slimcppb.Reason {
 }
 
 func failedDialFinding(link *fsm.Link, history []string) *Finding {
-	kind, why := dialfailure.KindIn(link.StatusMessage), link.StatusMessage
-	if link.Status != fsm.LinkFailed {
+	kind, why := dialfailure.Of(link).Kind, link.StatusMessage
+	if kind != dialfailure.Unknown {
+		why = kind.String()
+	} else if link.Status != fsm.LinkFailed {
 		why = "earlier dials have failed, and it is trying again"
 	}
 	f := linkFinding(slimcppb.Reason_REASON_LINK_FAILED, link, "node %s cannot link to group %s at %s: %s",
-		link.SourceNode, link.DestGroup, shortenValue(link.Endpoint), cmp.Or(string(kind), why))
+		link.SourceNode, link.DestGroup, shortenValue(link.Endpoint), why)
 	f.withDetail("link %s is %v", link.ID, link.Status)
 	f.Details = append(f.Details, history...)
 	switch {

@@ -69,7 +69,7 @@ func (c *checker) hasOutdatedSecret(node *fsm.Node, secret fsm.Secret) bool {
 // remedy would advise checking certificates, which the operator does not manage for such a link.
 func (c *checker) adviseOnSidecarDial(f *Finding, link *fsm.Link) {
 	source, acceptor, ok := c.mtlsEnds(link)
-	switch kind := dialfailure.KindIn(link.StatusMessage); {
+	switch kind := dialfailure.Of(link).Kind; {
 	case ok && kind == dialfailure.Refused:
 		f.withRemedy("check that this address leads to the sidecar of node %s, that no proxy terminates TLS there, and that "+
 			"outbound_clients of node %s names its sidecar's link.pem, link.key and neighbours.pem", acceptor.ID, source.ID)

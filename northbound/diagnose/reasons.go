@@ -43,7 +43,9 @@ type reasonInfo struct {
 	// blocksConvergence is true if such findings keep the fleet from being converged, unless their check overrides that.
 	blocksConvergence bool
 	// followsOutage is true if such findings are to be expected while a group has no connected node.
-	followsOutage       bool
+	followsOutage bool
+	// passes is true if such findings usually end by themselves, so that the remedy is to wait.
+	passes              bool
 	helpSection, remedy string
 }
 
@@ -58,7 +60,7 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 	},
 	slimcppb.Reason_REASON_NODE_LEAVING: {
 		blocksConvergence: true, helpSection: helpOthers,
-		remedy: "wait until its stream has ended",
+		passes: true, remedy: "wait until its stream has ended",
 	},
 	slimcppb.Reason_REASON_NODE_GONE: {
 		followsOutage: true, helpSection: helpSite,
@@ -70,7 +72,7 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 	},
 	slimcppb.Reason_REASON_NODE_ASIDE: {
 		blocksConvergence: true, helpSection: helpOthers,
-		remedy: "wait: a hub steps back by itself when it has its links and routes",
+		passes: true, remedy: "wait: a hub steps back by itself when it has its links and routes",
 	},
 	slimcppb.Reason_REASON_HUB_HELD_DOWN: {
 		helpSection: helpHeldDown,
@@ -160,15 +162,15 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 
 	slimcppb.Reason_REASON_LINK_PENDING: {
 		impact: Loss, blocksConvergence: true, followsOutage: true, helpSection: helpUnlinked,
-		remedy: "wait; if this lasts, read the log of the node that dials",
+		passes: true, remedy: "wait; if this lasts, read the log of the node that dials",
 	},
 	slimcppb.Reason_REASON_LINK_UNCLAIMED: {
 		impact: Loss, blocksConvergence: true, followsOutage: true, helpSection: helpUnlinked,
-		remedy: "wait; if this lasts, check that the endpoint leads to a node of that group",
+		passes: true, remedy: "wait; if this lasts, check that the endpoint leads to a node of that group",
 	},
 	slimcppb.Reason_REASON_LINK_DISPUTED: {
 		blocksConvergence: true, helpSection: helpUnlinked,
-		remedy: "wait until the node that dials has said which end it has",
+		passes: true, remedy: "wait until the node that dials has said which end it has",
 	},
 	slimcppb.Reason_REASON_LINK_FAILED: {
 		impact: Loss, blocksConvergence: true, followsOutage: true, helpSection: helpLink,
@@ -199,11 +201,11 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 
 	slimcppb.Reason_REASON_ROUTE_PENDING: {
 		impact: Unknown, blocksConvergence: true, followsOutage: true, helpSection: helpRoutes,
-		remedy: "wait; if this lasts, read the node's log and restart it",
+		passes: true, remedy: "wait; if this lasts, read the node's log and restart it",
 	},
 	slimcppb.Reason_REASON_REMOVAL_PENDING: {
 		impact: Unknown, blocksConvergence: true, followsOutage: true, helpSection: helpRoutes,
-		remedy: "wait; if this lasts, read the node's log and restart it",
+		passes: true, remedy: "wait; if this lasts, read the node's log and restart it",
 	},
 	slimcppb.Reason_REASON_ROUTE_FAILED: {
 		impact: Loss, blocksConvergence: true, helpSection: helpRoutes,
@@ -211,7 +213,7 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 	},
 	slimcppb.Reason_REASON_ROUTE_STALE: {
 		impact: Loss, helpSection: helpMessages,
-		remedy: "wait until the link is replaced or, after a restore, until all nodes have been read",
+		passes: true, remedy: "wait until the link is replaced or, after a restore, until all nodes have been read",
 	},
 	slimcppb.Reason_REASON_PATH_TOO_LONG: {
 		impact: Loss, helpSection: helpMessages,

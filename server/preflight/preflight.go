@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -70,7 +71,7 @@ func Check(file string, settings *config.Config) []config.Problem {
 
 func (c *checker) addProblem(key string, err error) {
 	if err != nil {
-		c.problems = append(c.problems, config.Problem{File: c.file, Key: key, Text: strings.TrimPrefix(err.Error(), key+": "), Warning: input.IsSkippedBlock(err)})
+		c.problems = append(c.problems, config.Problem{File: c.file, Key: key, Text: err.Error(), Warning: input.IsSkippedBlock(err)})
 	}
 }
 
@@ -121,6 +122,9 @@ func (c *checker) checkAuth(key string, settings config.Auth) {
 	if settings.Type == config.AuthJWT && settings.JWT.Key.Data != "" {
 		settings.JWT.CAFile = ""
 		_, err := login.New(key, settings, nil, hclog.NewNullLogger())
+		if setting, ok := errors.AsType[*login.SettingError](err); ok {
+			err = setting.Cause
+		}
 		c.addProblem(key+".key", err)
 	}
 	c.checkSPIRE(key, settings.SPIRE)

@@ -92,7 +92,7 @@ func connect(ctx context.Context, address string, secure bool) (*nodeStream, err
 		return c, nil
 	}
 	_ = connection.Close()
-	if status.Code(err) == codes.Unauthenticated || strings.Contains(fmt.Sprint(err), "certificate required") {
+	if status.Code(err) == codes.Unauthenticated || dial.ReadCallFailure(err).WantsCertificate {
 		return nil, errLogin
 	}
 	return nil, err

@@ -2,44 +2,35 @@ package dialfailure
 
 import (
 	"fmt"
-	"strings"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Kind is the cause of a failed dial. Its text is stored in the state, so newer versions must still recognize it.
-type Kind string
+// Kind is the step at which a dial has failed.
+type Kind slimcppb.DialFault
 
 // Kinds of dial failure that the leader detects without a sidecar's help. NoAnswer covers any step up
 // to the end of the TLS handshake.
 const (
-	Unknown  Kind = ""
-	NoAnswer Kind = "nothing answers at this address"
-	Refused  Kind = "the port answers, but the connection is refused"
+	Unknown  = Kind(slimcppb.DialFault_DIAL_FAULT_UNSPECIFIED)
+	NoAnswer = Kind(slimcppb.DialFault_DIAL_FAULT_NO_ANSWER)
+	Refused  = Kind(slimcppb.DialFault_DIAL_FAULT_REFUSED)
 )
 
-// Kinds of dial failure that only a sidecar can detect. The texts of Silent and Closed begin with that
-// of NoAnswer, so older replicas read them as NoAnswer.
+// Kinds of dial failure that only a sidecar can detect.
 const (
-	Lookup         Kind = "the lookup of its name fails"
-	Silent         Kind = NoAnswer + " before the timeout"
-	Closed         Kind = NoAnswer + ", since TCP is rejected"
-	Handshake      Kind = "TCP connects, but the TLS handshake fails"
-	ProxyLogin     Kind = "the proxy asks for a login"
-	ProxyFails     Kind = "the proxy opens no tunnel"
-	TunnelOff      Kind = "the node dials through its sidecar, whose tunnel is off"
-	NoProxyIgnored Kind = "the node asks the proxy for a host that is exempt from it"
-	Slow           Kind = "connecting takes longer than the node's timeout"
-	OnlyNodeFails  Kind = "the node cannot connect, although its sidecar can"
+	Lookup         = Kind(slimcppb.DialFault_DIAL_FAULT_LOOKUP)
+	Silent         = Kind(slimcppb.DialFault_DIAL_FAULT_SILENT)
+	Closed         = Kind(slimcppb.DialFault_DIAL_FAULT_CLOSED)
+	Handshake      = Kind(slimcppb.DialFault_DIAL_FAULT_HANDSHAKE)
+	ProxyLogin     = Kind(slimcppb.DialFault_DIAL_FAULT_PROXY_LOGIN)
+	ProxyFails     = Kind(slimcppb.DialFault_DIAL_FAULT_PROXY_FAILS)
+	TunnelOff      = Kind(slimcppb.DialFault_DIAL_FAULT_TUNNEL_OFF)
+	NoProxyIgnored = Kind(slimcppb.DialFault_DIAL_FAULT_NO_PROXY_IGNORED)
+	Slow           = Kind(slimcppb.DialFault_DIAL_FAULT_SLOW)
+	OnlyNodeFails  = Kind(slimcppb.DialFault_DIAL_FAULT_ONLY_NODE_FAILS)
 )
-
-// TunnelWithoutProxy is part of a failure's detail if the sidecar dials for its node, and has no proxy.
-// Like the text of a Kind, it is stored in the state.
-const TunnelWithoutProxy = "its tunnel uses no proxy"
-
-// kinds lists the kinds in the order in which a message is searched for their texts. If the text of one
-// kind contains that of another, the longer text comes first.
-var kinds = []Kind{
-	Lookup, Silent, Closed, Handshake, ProxyLogin, ProxyFails, TunnelOff, NoProxyIgnored, Slow, OnlyNodeFails, NoAnswer, Refused,
-}
 
 var advice = map[Kind]string{
 	NoAnswer:       "check the firewall and the external_endpoint",
@@ -62,13 +53,22 @@ func (k Kind) Message(nodeError string) string {
 	return fmt.Sprintf("%s: %s (the node says: %s)", k, advice[k], nodeError)
 }
 
-// KindIn returns the kind of failure that a link's message names. While a link is being redialled, its
-// message quotes the last failure.
-func KindIn(message string) Kind {
-	for _, kind := range kinds {
-		if strings.Contains(message, string(kind)) {
-			return kind
-		}
+// Cause is why a dial has failed, as far as it is known.
+type Cause struct {
+	Kind Kind
+	// TunnelWithoutProxy is true if the sidecar dials for its node, and has no proxy.
+	TunnelWithoutProxy bool
+}
+
+// Proto returns the cause as the state stores it.
+func (c Cause) Proto() *slimcppb.FailedDial {
+	return &slimcppb.FailedDial{Fault: slimcppb.DialFault(c.Kind), TunnelWithoutProxy: c.TunnelWithoutProxy}
+}
+
+// Of returns the cause of a link's last dial, if that has failed.
+func Of(link *fsm.Link) Cause {
+	if failed := link.FailedDial; failed != nil {
+		return Cause{Kind: Kind(failed.GetFault()), TunnelWithoutProxy: failed.GetTunnelWithoutProxy()}
 	}
-	return Unknown
+	return causeInOlderRecord(link.StatusMessage)
 }

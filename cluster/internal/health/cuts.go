@@ -17,7 +17,7 @@ const witnessMargin = time.Second
 // cause. Only the status uses it: autopilot must not treat such a replica as dead.
 func FlagUndialableVoters(members []Status) {
 	for {
-		counts, problems := make([]int, len(members)), make([]string, len(members))
+		counts, problems, peers := make([]int, len(members)), make([]string, len(members)), make([]string, len(members))
 		for from, member := range members {
 			for _, failure := range member.DialFailures {
 				to := slices.IndexFunc(members, func(m Status) bool { return m.ReplicaID == failure.GetReplicaId() })
@@ -26,6 +26,7 @@ func FlagUndialableVoters(members []Status) {
 				}
 				counts[from]++
 				counts[to]++
+				peers[from], peers[to] = failure.GetReplicaId(), member.ReplicaID
 				problems[from] = fmt.Sprintf("it cannot open a new connection to %s: %s", failure.GetReplicaId(), failure.GetReason())
 				problems[to] = fmt.Sprintf("%s cannot open a new connection to it: %s", member.ReplicaID, failure.GetReason())
 			}
@@ -35,6 +36,7 @@ func FlagUndialableVoters(members []Status) {
 		}
 		worst := slices.Index(counts, slices.Max(counts))
 		members[worst].setOtherProblem(problems[worst])
+		members[worst].namedPeer = peers[worst]
 	}
 }
 
@@ -53,6 +55,7 @@ func NameCuts(members []Status, failingFor func(id string) time.Duration) {
 				continue
 			}
 			member.Problem += fmt.Sprintf("; it runs, since %s reaches it", witness)
+			member.namedPeer = witness
 		}
 		running = append(running, member)
 	}
@@ -63,7 +66,7 @@ func NameCuts(members []Status, failingFor func(id string) time.Duration) {
 		var unreached, unreaching []string
 		for _, other := range running {
 			switch {
-			case strings.Contains(member.Problem, other.ReplicaID):
+			case member.namedPeer == other.ReplicaID:
 			case member.CannotDial(other.ReplicaID):
 				unreached = append(unreached, other.ReplicaID)
 			case other.CannotDial(member.ReplicaID):

@@ -25,6 +25,10 @@ type Status struct {
 	Healthy bool
 	Reason  slimcppb.Reason
 	Problem string
+	// namedPeer is the other member whose connection with this one Problem describes, or "".
+	namedPeer string
+	// onlyMissesLeader is true if the only problem is that the member cannot call the leader.
+	onlyMissesLeader bool
 	// Ready is true if the member has caught up with its leader and serves nodes.
 	Ready bool
 	// LastIndex and LastTerm identify the member's last log entry. Applied and Generation are the index

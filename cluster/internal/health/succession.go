@@ -18,7 +18,7 @@ func (s *Status) WhyCannotLead(last uint64) string {
 	switch {
 	case !s.Voter:
 		return "it has no vote"
-	case s.Problem != "" && s.Problem != ProblemLeaderUnreachable: // a member that cannot call the current leader can still replace it
+	case s.Problem != "" && !s.onlyMissesLeader: // a member that cannot call the current leader can still replace it
 		return s.Problem
 	case s.LastContact > maxTransferContact:
 		return fmt.Sprintf("it last heard from the leader %s ago", s.LastContact)

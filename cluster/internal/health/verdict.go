@@ -22,9 +22,9 @@ const (
 	maxWrite = 2 * time.Second
 )
 
-// ProblemLeaderUnreachable is the problem of a follower that receives the leader's heartbeats but
+// problemLeaderUnreachable is the problem of a follower that receives the leader's heartbeats but
 // cannot call it.
-const ProblemLeaderUnreachable = "it hears the leader, and cannot call it"
+const problemLeaderUnreachable = "it hears the leader, and cannot call it"
 
 // Observer is what the replica that judges knows of itself.
 type Observer struct {
@@ -84,7 +84,8 @@ func (o Observer) findOtherProblem(m *Status) string {
 	case o.Leads && o.logIsStalled(m):
 		return fmt.Sprintf("it is %d entries behind, and has written none for %s", o.LastIndex-m.LastIndex, m.LastWrite.Round(100*time.Millisecond))
 	case m.CannotCallLeader:
-		return ProblemLeaderUnreachable
+		m.onlyMissesLeader = true
+		return problemLeaderUnreachable
 	}
 	return ""
 }

@@ -2,10 +2,10 @@ package clusterfiles
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strings"
 
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/files/input"
@@ -32,8 +32,11 @@ func IsSettings(path string) bool {
 // CheckSettings returns the problems of the shared settings, once they are merged into a replica's file.
 func CheckSettings(ctx context.Context, path string) []config.Problem {
 	problems, err := settingsProblemsIn(ctx, filepath.Dir(path))
+	if content, ok := errors.AsType[*settingsError](err); ok {
+		err = content.cause // The problem names the file itself.
+	}
 	if err != nil {
-		return []config.Problem{{File: path, Text: strings.TrimPrefix(err.Error(), filepath.Clean(path)+": ")}}
+		return []config.Problem{{File: path, Text: err.Error()}}
 	}
 	return problems
 }

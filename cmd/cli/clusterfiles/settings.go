@@ -25,6 +25,15 @@ var perReplicaKeys = []string{"cluster.name", "cluster.advertise", "cluster.boot
 // validated at the enclosing map, since a certificate is validated together with its private key.
 var inlinePEM = regexp.MustCompile(`\.(cert|key|data)$`)
 
+// settingsError is a fault in the content of the shared settings.
+type settingsError struct {
+	path  string
+	cause error
+}
+
+func (e *settingsError) Error() string { return e.path + ": " + e.cause.Error() }
+func (e *settingsError) Unwrap() error { return e.cause }
+
 // openSettings reads the shared settings, and returns nil if there are none.
 func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
 	path := d.path(SettingsFile)
@@ -43,14 +52,14 @@ func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
 	}
 	shared, err := parseTree(content)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, &settingsError{path, err}
 	}
 	if shared != nil && shared.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%s: accepted is a map of settings, as in a replica's file", path)
+		return nil, &settingsError{path, errors.New("accepted is a map of settings, as in a replica's file")}
 	}
 	for _, key := range perReplicaKeys {
 		if lookUp(shared, strings.Split(key, ".")...) != nil {
-			return nil, fmt.Errorf("%s: %s follows from the list of replicas: take it out", path, key)
+			return nil, &settingsError{path, fmt.Errorf("%s follows from the list of replicas: take it out", key)}
 		}
 	}
 	if shared == nil || len(shared.Content) == 0 {
@@ -59,9 +68,9 @@ func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
 	for i := 0; i < len(shared.Content); i += 2 {
 		switch key := shared.Content[i]; {
 		case strings.Contains(key.Value, "."):
-			return nil, fmt.Errorf("%s: line %d: write %.80q as a key below a key, such as northbound: {roles: …}", path, key.Line, key.Value)
+			return nil, &settingsError{path, fmt.Errorf("line %d: write %.80q as a key below a key, such as northbound: {roles: …}", key.Line, key.Value)}
 		case isListenerSection(key.Value) && len(listItems(shared.Content[i+1])) > maxListeners:
-			return nil, fmt.Errorf("%s: line %d: %s: accepted are at most %d listeners", path, key.Line, key.Value, maxListeners)
+			return nil, &settingsError{path, fmt.Errorf("line %d: %s: accepted are at most %d listeners", key.Line, key.Value, maxListeners)}
 		}
 	}
 	return shared, nil
@@ -165,15 +174,19 @@ func (d *directory) settingsProblems(wanted replicaFile, from sources) []config.
 	problems, _ := errors.AsType[config.Errors](err) // Parse returns no other type of error.
 	if settings != nil {
 		problems = slices.Concat(settings.Unserved(), preflight.Check("", settings))
-		for _, warning := range settings.Warnings {
-			_, text, _ := strings.Cut(warning, ": ") // Drop the prefix, a line number of the merged file.
-			if key, _, found := strings.Cut(text, `: value "$${`); found && unresolved[key] {
-				continue
+		values := flatten(wanted.settings)
+		beginsWithReference := func(value string) bool { return strings.HasPrefix(value, "${") }
+		for _, warning := range settings.WarningProblems() {
+			// Here a value that begins with a reference looks like a path that begins with $NAME.
+			if !slices.ContainsFunc(values[warning.Key], beginsWithReference) || warning.IsUnknownKey {
+				warning.Warning = true
+				problems = append(problems, warning)
 			}
-			problems = append(problems, config.Problem{Text: text, Warning: true})
 		}
 	}
-	problems = slices.DeleteFunc(problems, func(problem config.Problem) bool { return unresolved[problem.Key] && !problem.IsUnknownKey })
+	problems = slices.DeleteFunc(problems, func(problem config.Problem) bool {
+		return unresolved[problem.Key] && !problem.IsUnknownKey && !problem.Warning
+	})
 	problems = slices.Concat(problems, malformed, d.clusterWideProblems(wanted.settings))
 	for i := range problems {
 		problems[i].File, problems[i].Line = d.path(SettingsFile), 0

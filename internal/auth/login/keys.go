@@ -41,9 +41,9 @@ func newConfiguredKeys(key string, settings config.JWTKey, logger hclog.Logger) 
 	}
 	switch {
 	case err != nil:
-		return f, fmt.Errorf("%s: %w", key, err)
+		return f, &SettingError{key, err}
 	case len(f.current.keys) == 0:
-		return f, fmt.Errorf("%s: the set has no key that can be used %s", key, f.current.skipped)
+		return f, &SettingError{key, fmt.Errorf("the set has no key that can be used %s", f.current.skipped)}
 	}
 	return f, nil
 }

@@ -47,6 +47,15 @@ type Login struct {
 	verify func(ctx context.Context, credentials string) (caller.Caller, error)
 }
 
+// SettingError is a fault in the value of a key of the configuration.
+type SettingError struct {
+	Key   string
+	Cause error
+}
+
+func (e *SettingError) Error() string { return e.Key + ": " + e.Cause.Error() }
+func (e *SettingError) Unwrap() error { return e.Cause }
+
 // New returns the Login of a listener, or nil if the listener requires no authentication. It fails if a
 // key or CA file cannot be read.
 func New(key string, settings config.Auth, agents *spire.Agents, logger hclog.Logger) (*Login, error) {

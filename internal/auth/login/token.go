@@ -162,8 +162,12 @@ func (t *jwtVerifier) checkClaims(claims jwt.Claims) error {
 		return retryableRefusal("the token of %.100q is not valid yet: check the clocks", claims.Subject)
 	case errors.Is(err, jwt.ErrInvalidSubject): // Refuse only temporarily: upstream ignores the subject, yet its example files configure one.
 		return retryableRefusal("the token is of %.100q, and auth.claims.subject is %.100q: remove that key to accept any subject", claims.Subject, t.expected.Subject)
+	case errors.Is(err, jwt.ErrInvalidIssuer):
+		return fmt.Errorf("%w: the token has an invalid issuer claim (iss)", ErrRefused)
+	case errors.Is(err, jwt.ErrInvalidAudience):
+		return fmt.Errorf("%w: the token has an invalid audience claim (aud)", ErrRefused)
 	case err != nil:
-		return fmt.Errorf("%w: the token has an %s", ErrRefused, strings.TrimPrefix(err.Error(), "go-jose/go-jose/jwt: validation failed, "))
+		return fmt.Errorf("%w: %w", ErrRefused, err)
 	case len(t.expected.AnyAudience) == 0 && len(claims.Audience) > 0: // RFC 7519, section 4.1.3
 		return retryableRefusal("the token of %.100q is for the audience %.100q, and auth.claims.audience names none", claims.Subject, strings.Join(claims.Audience, ", "))
 	}

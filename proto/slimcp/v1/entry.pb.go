@@ -2590,6 +2590,7 @@ type LinkAck struct {
 	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // the link's source revision when the dial was sent
 	Success       bool                   `protobuf:"varint,3,opt,name=success,proto3" json:"success,omitempty"`
 	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	FailedDial    *FailedDial            `protobuf:"bytes,5,opt,name=failed_dial,json=failedDial,proto3" json:"failed_dial,omitempty"` // Schema 12.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2650,6 +2651,13 @@ func (x *LinkAck) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *LinkAck) GetFailedDial() *FailedDial {
+	if x != nil {
+		return x.FailedDial
+	}
+	return nil
 }
 
 type RouteFailure struct {
@@ -5109,12 +5117,14 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x04wait\x18\t \x01(\v2\x14.slimcp.v1.RouteWaitR\x04wait\"9\n" +
 	"\bReleased\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"n\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xa6\x01\n" +
 	"\aLinkAck\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
 	"\asuccess\x18\x03 \x01(\bR\asuccess\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"~\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x126\n" +
+	"\vfailed_dial\x18\x05 \x01(\v2\x15.slimcp.v1.FailedDialR\n" +
+	"failedDial\"~\n" +
 	"\fRouteFailure\x12#\n" +
 	"\x04name\x18\x01 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x17\n" +
 	"\alink_id\x18\x02 \x01(\tR\x06linkId\x12\x1a\n" +
@@ -5357,9 +5367,10 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*SiblingFaults)(nil),    // 72: slimcp.v1.SiblingFaults
 	(*Name)(nil),             // 73: slimcp.v1.Name
 	(*RouteWait)(nil),        // 74: slimcp.v1.RouteWait
-	(*FleetConfig)(nil),      // 75: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 76: slimcp.v1.GroupSecret
-	(*Lockout)(nil),          // 77: slimcp.v1.Lockout
+	(*FailedDial)(nil),       // 75: slimcp.v1.FailedDial
+	(*FleetConfig)(nil),      // 76: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 77: slimcp.v1.GroupSecret
+	(*Lockout)(nil),          // 78: slimcp.v1.Lockout
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,   // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
@@ -5443,30 +5454,31 @@ var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	26,  // 78: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
 	27,  // 79: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
 	74,  // 80: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
-	73,  // 81: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	68,  // 82: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	30,  // 83: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	29,  // 84: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	73,  // 85: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	73,  // 86: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	73,  // 87: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	33,  // 88: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	73,  // 89: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	75,  // 90: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	66,  // 91: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	76,  // 92: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	76,  // 93: slimcp.v1.Redeem.secret:type_name -> slimcp.v1.GroupSecret
-	77,  // 94: slimcp.v1.NoteLockouts.lockouts:type_name -> slimcp.v1.Lockout
-	54,  // 95: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	76,  // 96: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	62,  // 97: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	64,  // 98: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
-	76,  // 99: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
-	100, // [100:100] is the sub-list for method output_type
-	100, // [100:100] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	75,  // 81: slimcp.v1.LinkAck.failed_dial:type_name -> slimcp.v1.FailedDial
+	73,  // 82: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	68,  // 83: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	30,  // 84: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	29,  // 85: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	73,  // 86: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	73,  // 87: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	73,  // 88: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	33,  // 89: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	73,  // 90: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	76,  // 91: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	66,  // 92: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	77,  // 93: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	77,  // 94: slimcp.v1.Redeem.secret:type_name -> slimcp.v1.GroupSecret
+	78,  // 95: slimcp.v1.NoteLockouts.lockouts:type_name -> slimcp.v1.Lockout
+	54,  // 96: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	77,  // 97: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	62,  // 98: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	64,  // 99: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	77,  // 100: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	101, // [101:101] is the sub-list for method output_type
+	101, // [101:101] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }

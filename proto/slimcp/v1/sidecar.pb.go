@@ -114,7 +114,9 @@ type PingResponse struct {
 	// If a message was lost: the lines of ExplainRoute for both directions.
 	Lines []string `protobuf:"bytes,7,rep,name=lines,proto3" json:"lines,omitempty"`
 	// If a message was lost: the obstacles, as far as they are known.
-	Findings      []*Finding `protobuf:"bytes,8,rep,name=findings,proto3" json:"findings,omitempty"`
+	Findings []*Finding `protobuf:"bytes,8,rep,name=findings,proto3" json:"findings,omitempty"`
+	// If a message was lost: the verdict for each direction, which lines has too.
+	Outline       []string `protobuf:"bytes,9,rep,name=outline,proto3" json:"outline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -201,6 +203,13 @@ func (x *PingResponse) GetLines() []string {
 func (x *PingResponse) GetFindings() []*Finding {
 	if x != nil {
 		return x.Findings
+	}
+	return nil
+}
+
+func (x *PingResponse) GetOutline() []string {
+	if x != nil {
+		return x.Outline
 	}
 	return nil
 }
@@ -1398,7 +1407,7 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1b\n" +
 	"\tfrom_name\x18\x03 \x01(\tR\bfromName\x12\x17\n" +
 	"\ato_name\x18\x04 \x01(\tR\x06toName\x12\x14\n" +
-	"\x05count\x18\x05 \x01(\rR\x05count\"\xfa\x01\n" +
+	"\x05count\x18\x05 \x01(\rR\x05count\"\x94\x02\n" +
 	"\fPingResponse\x12\x1b\n" +
 	"\tfrom_node\x18\x01 \x01(\tR\bfromNode\x12\x17\n" +
 	"\ato_node\x18\x02 \x01(\tR\x06toNode\x12\x1b\n" +
@@ -1407,7 +1416,8 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xed\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\x12\x18\n" +
+	"\aoutline\x18\t \x03(\tR\aoutline\"\xed\n" +
 	"\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +

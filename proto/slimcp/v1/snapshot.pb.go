@@ -1526,6 +1526,7 @@ type LinkRecord struct {
 	LostNodeId       string                 `protobuf:"bytes,37,opt,name=lost_node_id,json=lostNodeId,proto3" json:"lost_node_id,omitempty"`           // Schema 6.
 	Unclaimed        bool                   `protobuf:"varint,38,opt,name=unclaimed,proto3" json:"unclaimed,omitempty"`                                // Schema 7.
 	LostSourceId     string                 `protobuf:"bytes,39,opt,name=lost_source_id,json=lostSourceId,proto3" json:"lost_source_id,omitempty"`     // Schema 8.
+	FailedDial       *FailedDial            `protobuf:"bytes,40,opt,name=failed_dial,json=failedDial,proto3" json:"failed_dial,omitempty"`             // Schema 12.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1803,6 +1804,13 @@ func (x *LinkRecord) GetLostSourceId() string {
 		return x.LostSourceId
 	}
 	return ""
+}
+
+func (x *LinkRecord) GetFailedDial() *FailedDial {
+	if x != nil {
+		return x.FailedDial
+	}
+	return nil
 }
 
 type NameRecord struct {
@@ -2773,7 +2781,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12,\n" +
-	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xa5\t\n" +
+	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xdd\t\n" +
 	"\n" +
 	"LinkRecord\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12$\n" +
@@ -2820,7 +2828,9 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\flost_node_id\x18% \x01(\tR\n" +
 	"lostNodeId\x12\x1c\n" +
 	"\tunclaimed\x18& \x01(\bR\tunclaimed\x12$\n" +
-	"\x0elost_source_id\x18' \x01(\tR\flostSourceId\"\x85\x02\n" +
+	"\x0elost_source_id\x18' \x01(\tR\flostSourceId\x126\n" +
+	"\vfailed_dial\x18( \x01(\v2\x15.slimcp.v1.FailedDialR\n" +
+	"failedDial\"\x85\x02\n" +
 	"\n" +
 	"NameRecord\x12#\n" +
 	"\x04name\x18\x01 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +
@@ -2952,7 +2962,8 @@ var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(LossReason)(0),             // 35: slimcp.v1.LossReason
 	(*Name)(nil),                // 36: slimcp.v1.Name
 	(AuthMethod)(0),             // 37: slimcp.v1.AuthMethod
-	(*GroupSecret)(nil),         // 38: slimcp.v1.GroupSecret
+	(*FailedDial)(nil),          // 38: slimcp.v1.FailedDial
+	(*GroupSecret)(nil),         // 39: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
@@ -2990,18 +3001,19 @@ var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	35, // 32: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
 	36, // 33: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
 	37, // 34: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	36, // 35: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	15, // 36: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	36, // 37: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	34, // 38: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	19, // 39: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	38, // 40: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	34, // 41: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	42, // [42:42] is the sub-list for method output_type
-	42, // [42:42] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	38, // 35: slimcp.v1.LinkRecord.failed_dial:type_name -> slimcp.v1.FailedDial
+	36, // 36: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	15, // 37: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	36, // 38: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	34, // 39: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	19, // 40: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	39, // 41: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	34, // 42: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	43, // [43:43] is the sub-list for method output_type
+	43, // [43:43] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }

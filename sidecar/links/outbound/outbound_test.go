@@ -167,7 +167,7 @@ func TestAnswersToFailedDialsGetTheStep(t *testing.T) {
 		{endpoint: reached, nodeError: unreachable, want: dialfailure.OnlyNodeFails},
 	} {
 		got := d.dialled(dialOf(step.endpoint, step.fullState), step.nodeError)
-		if dialfailure.KindIn(got) != step.want || !strings.HasPrefix(got, step.nodeError) {
+		if cause, _ := dialfailure.Read(got, dialfailure.Unknown); cause.Kind != step.want || !strings.HasPrefix(got, step.nodeError) {
 			t.Errorf("dial %d: the answer is %q, want %q", i, got, step.want)
 		}
 	}
@@ -249,11 +249,11 @@ func TestTunnelWithoutAProxyIsNamed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := newDials(t, c.tunnel, c.proxy, c.noProxy)
 			d.dialled(dialOf("https://"+c.address, false), unreachable)
-			message := dialfailure.LinkMessage(d.dialled(dialOf("https://"+c.address, false), unreachable), dialfailure.NoAnswer)
-			if dialfailure.KindIn(message) != c.want {
+			cause, message := dialfailure.Read(d.dialled(dialOf("https://"+c.address, false), unreachable), dialfailure.NoAnswer)
+			if cause.Kind != c.want {
 				t.Errorf("the link's message is %q, want %q", message, c.want)
 			}
-			if noted := strings.Contains(message, dialfailure.TunnelWithoutProxy); noted != c.noted {
+			if noted := cause.TunnelWithoutProxy; noted != c.noted {
 				t.Errorf("the link's message %q notes the missing proxy: %t, want %t", message, noted, c.noted)
 			}
 		})
@@ -294,7 +294,7 @@ func TestDialThroughATunnelThatIsOffIsNamed(t *testing.T) {
 		}
 		status := &controllerpb.ConnectionAck{LinkId: "link", ErrorMsg: unreachable}
 		d.AnnotateAck(&controllerpb.ConfigurationCommandAck{ConnectionsStatus: []*controllerpb.ConnectionAck{status}})
-		if message := dialfailure.LinkMessage(status.GetErrorMsg(), dialfailure.Refused); dialfailure.KindIn(message) != step.want {
+		if cause, message := dialfailure.Read(status.GetErrorMsg(), dialfailure.Refused); cause.Kind != step.want {
 			t.Errorf("after CONNECT %s, the link's message is %q, want %q", step.asksFor, message, step.want)
 		}
 	}

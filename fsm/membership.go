@@ -62,6 +62,11 @@ func (t *tables) removedReplicasNamed(name string) []*Replica {
 	})
 }
 
+// NameAllowed reports whether replicas of this name were removed, and an operator has allowed the name since.
+func (t *tables) NameAllowed(name string) bool {
+	return len(t.removedReplicasNamed(name)) > 0 && !t.NameDenied(name)
+}
+
 // NameDenied reports whether a replica of this name was removed, and no operator has
 // allowed the name since.
 func (t *tables) NameDenied(name string) bool {

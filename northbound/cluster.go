@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -85,6 +86,7 @@ func replicaStatus(member cluster.MemberStatus, leaderID string) *slimcppb.Repli
 		Sessions: member.Sessions, Draining: member.Draining, Ready: &member.Ready, Ports: member.Ports, EncryptionKeys: member.EncryptionKeys,
 		Snapshots: member.Snapshots, FirstCertificate: member.FirstCertificate,
 	}
+	shown.Health = rows.Health(shown)
 	if member.Problem != "" {
 		shown.Reason = member.Reason.Enum()
 	}
@@ -155,6 +157,7 @@ func (s *Service) Init(ctx context.Context, _ *slimcppb.InitRequest) (*slimcppb.
 	if !wasMember && s.cluster.Status(ctx).LeaderID == s.cluster.ReplicaID() {
 		response.Created = new(true)
 	}
+	reportChanged(ctx, !wasMember)
 	return response, nil
 }
 
@@ -164,6 +167,7 @@ func (s *Service) Leave(ctx context.Context, _ *slimcppb.LeaveRequest) (*slimcpp
 	if err != nil {
 		return nil, err
 	}
+	reportChanged(ctx, true) // A replica that has left answers no more.
 	return &slimcppb.LeaveResponse{ReplicaId: s.cluster.ReplicaID()}, nil
 }
 
@@ -177,6 +181,7 @@ func (s *Service) Join(request *slimcppb.JoinClusterRequest, stream grpc.ServerS
 		}
 		ctx, cancel := context.WithTimeout(ctx, joinRequestTimeout)
 		defer cancel()
+		reportChanged(ctx, s.cluster.ClusterID() == "")
 		return s.cluster.Join(ctx, address)
 	})
 	if err != nil {

@@ -59,6 +59,10 @@ func (s *Service) Evict(ctx context.Context, request *slimcppb.EvictRequest) (*s
 		}
 		return checkNodeAndGroupExist(view, request.GetNodeId(), request.GetGroup()) // A misspelt name must not look like a successful eviction.
 	}
+	m.isDone = func(view *fsm.View) bool {
+		eviction, evicted := view.Eviction(group, node)
+		return evicted && !eviction.UntilSecret && (node != "" || !s.hasOpenInvitation(view, group))
+	}
 	return response, s.mutateAdmission(ctx, m)
 }
 
@@ -152,6 +156,10 @@ func (s *Service) Allow(ctx context.Context, request *slimcppb.AllowRequest) (*s
 	m.command = &slimcppb.Command{Payload: &slimcppb.Command_Allow{Allow: &slimcppb.Allow{Group: group, Node: node}}}
 	m.validate = func(view *fsm.View) error {
 		if _, evicted := view.Eviction(group, node); !evicted {
+			isKnown := checkNodeAndGroupExist(view, request.GetNodeId(), request.GetGroup()) == nil || wasMadeBefore(view, m.auditAction, m.auditKeyValues...)
+			if isOwnCommand(ctx) && isKnown && !view.Evicted(group, node) && !isRetriedRequest(ctx, view) {
+				return errUnchanged
+			}
 			text := strings.Join(append([]string{fmt.Sprintf("%s %s has no eviction of its own", m.auditKeyValues...)}, groupEvictedWarning(view, group)...), "; ")
 			return errorUnlessRetriedRequest(ctx, view, errorWithText(errNotFound, "%s", text))
 		}

@@ -144,7 +144,7 @@ func TestExplainLinkThatNobodyDials(t *testing.T) {
 		"it has waited to be dialled by node b/1 since TIME: the node does not answer")
 	f.register("b/1")
 	f.lose("a/1")
-	f.wantLink(t, false, allowed, "group a has no connected node", "node a/1 has not been connected since TIME: its stream ended", dials,
+	f.wantLink(t, false, allowed, "group a has no connected node: "+hubRemedy, "node a/1 has not been connected since TIME: its stream ended", dials,
 		"it has waited to be dialled by node b/1 since TIME: group a has no connected node", "reason for dialling: the source connected anew")
 }
 
@@ -295,7 +295,7 @@ func TestExplainRoute(t *testing.T) {
 	f.announce("a/1", "other")
 	f.lose("b/1")
 	f.wantRoute(t, "org/ns/other", "b", false,
-		"group b has no connected node", "node b/1 has not been connected since TIME: its stream ended",
+		"group b has no connected node: "+hubRemedy, "node b/1 has not been connected since TIME: its stream ended",
 		"org/ns/other/NULL_COMPONENT is announced in group a, which is in segment chain, by a/1",
 		"messages for org/ns/other/NULL_COMPONENT go b → a",
 		"b → a: node b/1 over link LINK is PENDING: node b/1 has not been connected since TIME: its stream ended",
@@ -449,3 +449,5 @@ func TestExplainDetourAroundADeadLink(t *testing.T) {
 	f.wantLink(t, true, allowed, "link LINK: node b/1 dials http://a-ext:1, which node a/1 offers",
 		"it has been up since TIME, from node b/1 to node a/1")
 }
+
+const hubRemedy = "check that the hub's nodes and their sidecars run, and reach a replica"

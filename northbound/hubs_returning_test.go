@@ -134,3 +134,29 @@ func TestLinksOfAReturningSpareHubBlockConvergenceInEachState(t *testing.T) {
 		wantImpact(t, all.Where(func(f *diagnose.Finding) bool { return f.Blocking }), reason, diagnose.None)
 	}
 }
+
+// Until its own link with the hub is up, a site reaches the hub's names through the other hub and another site.
+func TestAReturningHubMakesNoPathTooLong(t *testing.T) {
+	f := hubFleet(t, "i a b", bothHubs())
+	f.register("a/2", inner())
+	f.register("i/2", gateway("i-ext:2"))
+	f.register("c/1", inner())
+	f.linkUp()
+	f.pass(time.Minute)
+	f.register("h/1", gateway("h-ext:1"))
+	f.register("h/2", inner())
+	f.announce("h/2", "of-the-hub")
+	f.repairLink("c", "h")
+	f.failLink("b", "h")
+	f.failLink("a", "h")
+	f.confirmAll()
+	isTooLong := func() bool {
+		return slices.ContainsFunc(f.diagnosis().Findings, func(found *diagnose.Finding) bool { return found.Reason == slimcppb.Reason_REASON_PATH_TOO_LONG })
+	}
+	if isTooLong() {
+		t.Error("a detour of a moment is blamed on the topology")
+	}
+	if f.pass(time.Minute); !isTooLong() {
+		t.Error("a detour that lasts and loses messages is not reported")
+	}
+}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
-	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/findings"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
@@ -400,15 +399,9 @@ func TestAHubWithoutPowerIsDownAndNotCutOff(t *testing.T) {
 				t.Errorf("a finding says %q", finding.Cause)
 			}
 		}
-		stream, err := f.operator(t).ListNodes(t.Context(), &controlplanepb.NodeListRequest{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		for err == nil {
-			_, err = stream.Recv()
-		}
-		if marked := slices.Equal(stream.Trailer().Get(downKey), []string{"\x04"}); marked != unreachable { // h/1 is the third node.
-			t.Errorf("%s, but the list of nodes marks %q as down", want, stream.Trailer().Get(downKey))
+		node, group := f.nodeRows(t)["h/1"], f.groupRows(t)["h"]
+		if slices.Contains(node.GetMarks(), "down") != unreachable || (group.GetState() == "DOWN") != unreachable {
+			t.Errorf("%s, but the lists have %v and %v", want, node, group)
 		}
 	}
 }
@@ -417,14 +410,7 @@ func TestAHubWithoutPowerIsDownAndNotCutOff(t *testing.T) {
 func TestAConnectedNodeIsNotListedAsDown(t *testing.T) {
 	f := twoHubs(t)
 	f.do(&slimcppb.SetAside{NodeId: "h/1", Session: f.sessions["h/1"].name, State: fsm.Unreachable})
-	stream, err := f.operator(t).ListNodes(t.Context(), &controlplanepb.NodeListRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for err == nil {
-		_, err = stream.Recv()
-	}
-	if marked := stream.Trailer().Get(downKey); len(marked) > 0 {
+	if marked := f.nodeRows(t)["h/1"].GetMarks(); len(marked) > 0 {
 		t.Errorf("the list of nodes marks %q as down", marked)
 	}
 }

@@ -56,14 +56,16 @@ func runAtLeader[Response any](
 	if err := conn.Invoke(forwardingContext(ctx), method, request, response, grpc.Header(&headers)); err != nil {
 		return nil, classifyLeaderError(err, headers)
 	}
-	forwardIndexHeader(ctx, headers)
+	forwardHeaders(ctx, headers)
 	return response, nil
 }
 
-// forwardIndexHeader copies the log index header of the leader's response into the response to the caller.
-func forwardIndexHeader(ctx context.Context, headers metadata.MD) {
-	if index := headers.Get(IndexKey); len(index) > 0 {
-		_ = grpc.SetHeader(ctx, metadata.Pairs(IndexKey, index[0]))
+// forwardHeaders copies the headers that describe another replica's answer into the response to the caller.
+func forwardHeaders(ctx context.Context, headers metadata.MD) {
+	for _, key := range []string{IndexKey, ChangedKey} {
+		if values := headers.Get(key); len(values) > 0 {
+			_ = grpc.SetHeader(ctx, metadata.Pairs(key, values[0]))
+		}
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -17,6 +19,26 @@ func (s *Service) ListLinks(request *controlplanepb.LinkListRequest, stream grpc
 	if err != nil {
 		return err
 	}
+	return sendLinks(view, request, func(row *slimcppb.LinkRow) error { return stream.Send(row.GetEntry()) })
+}
+
+// ListLinkRows streams what ListLinks does, with each link's state and traffic.
+func (s *Service) ListLinkRows(request *controlplanepb.LinkListRequest, stream grpc.ServerStreamingServer[slimcppb.LinkRow]) error {
+	view, err := s.viewForCall(stream.Context())
+	if err != nil {
+		return err
+	}
+	traffic := map[string]*slimcppb.LinkTraffic{}
+	for link, counted := range s.diagnosisInput(view).LinksWithTraffic() {
+		traffic[link.ID] = trafficEntry(link, counted.GetReceived(), counted.GetSent())
+	}
+	return sendLinks(view, request, func(row *slimcppb.LinkRow) error {
+		row.Traffic = traffic[row.GetEntry().GetLinkId()]
+		return stream.Send(row)
+	})
+}
+
+func sendLinks(view *fsm.View, request *controlplanepb.LinkListRequest, send func(*slimcppb.LinkRow) error) error {
 	asked := func(source, dest string) bool {
 		return passesFilter(request.GetSrcNodeId(), source) && passesFilter(request.GetDestNodeId(), dest)
 	}
@@ -26,7 +48,8 @@ func (s *Service) ListLinks(request *controlplanepb.LinkListRequest, stream grpc
 		if !asked(link.SourceNode, link.DestNode) {
 			continue
 		}
-		if err := stream.Send(linkEntry(link, view)); err != nil {
+		row := &slimcppb.LinkRow{Entry: linkEntry(link, view), State: link.Status.String(), SourceGroup: link.SourceGroup, DestGroup: link.DestGroup}
+		if err := send(row); err != nil {
 			return err
 		}
 	}
@@ -35,7 +58,7 @@ func (s *Service) ListLinks(request *controlplanepb.LinkListRequest, stream grpc
 		if !pairs.isUnlinked(a, b) || !asked(a, b) && !asked(b, a) {
 			continue
 		}
-		if err := stream.Send(pairs.pendingEntry(a, b)); err != nil {
+		if err := send(&slimcppb.LinkRow{Entry: pairs.pendingEntry(a, b), State: fsm.LinkPending.String(), SourceGroup: a, DestGroup: b}); err != nil {
 			return err
 		}
 	}

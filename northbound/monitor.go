@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -81,7 +82,9 @@ func (s *Service) LogLevel(ctx context.Context, request *slimcppb.LogLevelReques
 	if member != nil {
 		ctx, cancel := context.WithTimeout(forwardingContext(ctx), readTimeout)
 		defer cancel()
-		response, err := member.LogLevel(ctx, request)
+		var headers metadata.MD
+		response, err := member.LogLevel(ctx, request, grpc.Header(&headers))
+		forwardHeaders(ctx, headers)
 		return response, wrapMemberError(request.GetReplica(), err)
 	}
 	name := fsm.ReplicaName(s.cluster.ReplicaID())
@@ -92,6 +95,7 @@ func (s *Service) LogLevel(ctx context.Context, request *slimcppb.LogLevelReques
 		}
 		// Audit before the change: a higher level hides audit lines, and must not hide this line.
 		s.logAndStoreAudit(ctx, "set log level", []any{"replica", name, "level", level.String()}, nil)
+		reportChanged(ctx, level != s.monitor.Log.Level())
 		s.monitor.Log.SetLevel(level)
 	}
 	return &slimcppb.LogLevelResponse{Replica: name, Level: s.monitor.Log.Level().String()}, nil

@@ -8,7 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/northbound/rows"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -81,9 +82,7 @@ func nameInfo(view *fsm.View, record *fsm.NameRecord) *slimcppb.NameInfo {
 	for _, announcer := range atMost(record.Announcers, maxEntryItems) {
 		info.Nodes = append(info.Nodes, announcer.NodeID)
 	}
-	if refusal, refused := view.FirstRefusal(record); refused {
-		info.Refusal = refusal.Announcer.NodeID + " " + refusal.Reason()
-	}
+	info.State, info.Refusal = rows.NameState(view, record)
 	rule, _ := view.RuleOf(record.Name)
 	info.Rule = rule.Match
 	return info

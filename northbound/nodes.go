@@ -1,7 +1,7 @@
 package northbound
 
 import (
-	"math/big"
+	"iter"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -9,7 +9,10 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/rows"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
@@ -21,92 +24,72 @@ const DuplicateKey = "slimcp-duplicate-bin"
 // that clients accept.
 const maxDuplicates = 10
 
-// departedKey is in the trailer of ListNodes if nodes have departed. Its value is a bitmap, a
-// big-endian number in which bit N stands for the Nth entry, for the first maxBitmapNodes entries.
-const departedKey, maxBitmapNodes = "slimcp-departed-bin", 1 << 14
-
-// These trailer keys have bitmaps, like that of departedKey, of the drained nodes, the nodes with a
-// sidecar and the silent nodes.
-const drainedKey, sidecarKey, silentKey = "slimcp-drained-bin", "slimcp-held-bin", "slimcp-silent-bin"
-
-// downKey is the trailer key for the bitmap of the disconnected nodes with a sidecar that are not merely cut
-// off, but have stopped or lost power.
-const downKey = "slimcp-down-bin"
-
-// mtlsKey is the trailer key for the bitmap of the nodes whose sidecars secure their links with mTLS.
-const mtlsKey = "slimcp-mtls-bin"
-
 // ListNodes streams all nodes by id.
 func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[controlplanepb.NodeEntry]) error {
 	view, err := s.viewForCall(stream.Context())
 	if err != nil {
 		return err
 	}
-	provisional, duplicates := s.uncommittedNodeIDs(stream), 0
 	for _, f := range atMost(diagnose.DuplicateIDFindings(s.diagnosisInput(view)), maxDuplicates) {
-		duplicates++
 		stream.SetTrailer(metadata.Pairs(DuplicateKey, f.Subject.Name))
 	}
-	var departed, drained, withSidecar, down, silent, mtls big.Int
-	sent := 0
-	for node := range view.Nodes() {
-		for len(provisional) > 0 && provisional[0] < node.ID {
-			if err := stream.Send(uncommittedNodeEntry(provisional[0])); err != nil {
-				return err
-			}
-			provisional, sent = provisional[1:], sent+1
-		}
-		if node.State == fsm.NodeDeparted && sent < maxBitmapNodes {
-			departed.SetBit(&departed, sent, 1)
-		}
-		if node.Drained() && sent < maxBitmapNodes {
-			drained.SetBit(&drained, sent, 1)
-		}
-		if node.HasSidecar() && sent < maxBitmapNodes {
-			withSidecar.SetBit(&withSidecar, sent, 1)
-		}
-		if diagnose.IsCutOff(node) && node.GoesDown() && sent < maxBitmapNodes {
-			down.SetBit(&down, sent, 1)
-		}
-		if node.Silent && sent < maxBitmapNodes {
-			silent.SetBit(&silent, sent, 1)
-		}
-		if sent < maxBitmapNodes && usesMTLSForLinks(view, node) {
-			mtls.SetBit(&mtls, sent, 1)
-		}
-		sent++
-		entry := nodeEntry(node)
-		if len(provisional) > 0 && provisional[0] == node.ID {
-			entry.Status = controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
-			provisional = provisional[1:]
-		}
+	for entry := range nodeEntries(view, s.uncommittedNodeIDs(stream)) {
 		if err := stream.Send(entry); err != nil {
 			return err
 		}
 	}
-	if departed.Sign() > 0 && duplicates <= maxDuplicates/2 { // the bitmap and the duplicate ids must both fit into the trailer
-		stream.SetTrailer(metadata.Pairs(departedKey, string(departed.Bytes())))
+	return nil
+}
+
+// ListNodeRows streams all nodes by id, with their states.
+func (s *Service) ListNodeRows(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[slimcppb.NodeRow]) error {
+	view, err := s.viewForCall(stream.Context())
+	if err != nil {
+		return err
 	}
-	if drained.Sign() > 0 && duplicates == 0 {
-		stream.SetTrailer(metadata.Pairs(drainedKey, string(drained.Bytes())))
+	duplicates := map[string]bool{}
+	for _, f := range diagnose.DuplicateIDFindings(s.diagnosisInput(view)) {
+		duplicates[f.Subject.Name] = true
 	}
-	remaining := 2*maxBitmapNodes - departed.BitLen() - drained.BitLen() - duplicates*maxBitmapNodes/4
-	addIfItFits := func(key string, bitmap *big.Int) {
-		if bitmap.Sign() > 0 && bitmap.BitLen() <= remaining {
-			remaining -= bitmap.BitLen()
-			stream.SetTrailer(metadata.Pairs(key, string(bitmap.Bytes())))
+	for entry, node := range nodeEntries(view, s.uncommittedNodeIDs(stream)) {
+		var row *slimcppb.NodeRow
+		if node == nil {
+			row = rows.NodeOfEntry(entry)
+		} else {
+			row = rows.Node(view, node, entry, s.sidecarOf(node))
 		}
-	}
-	addIfItFits(silentKey, &silent)
-	addIfItFits(sidecarKey, &withSidecar)
-	addIfItFits(mtlsKey, &mtls)
-	addIfItFits(downKey, &down)
-	for _, id := range provisional {
-		if err := stream.Send(uncommittedNodeEntry(id)); err != nil {
+		row.Duplicate = duplicates[entry.GetId()]
+		if err := stream.Send(row); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// nodeEntries yields the entry and the record of each node, by id. The nodes in provisional, which is
+// sorted, are connected although the state does not say so yet. Their record is nil.
+func nodeEntries(view *fsm.View, provisional []string) iter.Seq2[*controlplanepb.NodeEntry, *fsm.Node] {
+	return func(yield func(*controlplanepb.NodeEntry, *fsm.Node) bool) {
+		for node := range view.Nodes() {
+			for ; len(provisional) > 0 && provisional[0] < node.ID; provisional = provisional[1:] {
+				if !yield(uncommittedNodeEntry(provisional[0]), nil) {
+					return
+				}
+			}
+			entry := nodeEntry(node)
+			if len(provisional) > 0 && provisional[0] == node.ID {
+				entry.Status, node, provisional = controlplanepb.NodeStatus_NODE_STATUS_CONNECTED, nil, provisional[1:]
+			}
+			if !yield(entry, node) {
+				return
+			}
+		}
+		for _, id := range provisional {
+			if !yield(uncommittedNodeEntry(id), nil) {
+				return
+			}
+		}
+	}
 }
 
 // uncommittedNodeIDs returns the sorted ids of the nodes that are connected to this replica, but whose

@@ -47,7 +47,7 @@ func TestAllReadersAgree(t *testing.T) {
 			r := readers{s, t, listen(t, service, socket)}
 			r.checkStatus()
 			r.checkMetric(scrape.Collect(t, service.Collectors()...))
-			r.checkMap(console.NewAPI(service, store, nil))
+			r.checkMap(console.NewAPI(service, store))
 			r.checkNode()
 			r.checkExplain()
 		})

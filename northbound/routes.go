@@ -5,8 +5,11 @@ import (
 
 	"github.com/google/uuid"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
@@ -24,6 +27,30 @@ func (s *Service) ListRoutes(request *controlplanepb.RouteListRequest, stream gr
 		}
 	}
 	return nil
+}
+
+// routePageBytes is about the size of a page of routes. A message for each route would cost both ends
+// more than the routes do.
+const routePageBytes = 32 << 10
+
+// ListRoutePages streams the routes of ListRoutes in pages. It buffers one page.
+func (s *Service) ListRoutePages(request *controlplanepb.RouteListRequest, stream grpc.ServerStreamingServer[slimcppb.RoutePage]) error {
+	view, err := s.viewForCall(stream.Context())
+	if err != nil {
+		return err
+	}
+	page, size := &slimcppb.RoutePage{}, 0
+	for route := range view.Routes(fsm.RouteFilter{Source: request.GetSrcNodeId(), Dest: request.GetDestNodeId()}) {
+		entry := routeEntry(route)
+		page.Entries = append(page.Entries, entry)
+		if size += proto.Size(entry); size >= routePageBytes {
+			if err := stream.Send(page); err != nil {
+				return err
+			}
+			page, size = &slimcppb.RoutePage{}, 0
+		}
+	}
+	return stream.Send(page)
 }
 
 func routeEntry(route fsm.Route) *controlplanepb.RouteEntry {

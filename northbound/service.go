@@ -95,6 +95,7 @@ type Service struct {
 	slimcppb.UnimplementedAccessServiceServer
 	slimcppb.UnimplementedSidecarListServiceServer
 	slimcppb.UnimplementedTrafficServiceServer
+	slimcppb.UnimplementedRowServiceServer
 
 	reader               Reader
 	proposer             Proposer
@@ -183,6 +184,7 @@ func (s *Service) register(registrar grpc.ServiceRegistrar) {
 	slimcppb.RegisterSidecarServiceServer(registrar, s)
 	slimcppb.RegisterSidecarListServiceServer(registrar, s)
 	slimcppb.RegisterTrafficServiceServer(registrar, s)
+	slimcppb.RegisterRowServiceServer(registrar, s)
 	slimcppb.RegisterAccessServiceServer(registrar, s)
 	slimcppb.RegisterClusterServiceServer(registrar, s)
 	slimcppb.RegisterFleetServiceServer(registrar, s)

@@ -190,7 +190,7 @@ var admissionSituations = []Situation{{
 }}
 
 var groupSituations = []Situation{{
-	Name: "a dead site", Reason: slimcppb.Reason_REASON_GROUP_DISCONNECTED, Subject: "a", Impact: diagnose.Loss, Colours: "a! a~b!",
+	Name: "a dead site", Reason: slimcppb.Reason_REASON_GROUP_DISCONNECTED, Subject: "a", Impact: diagnose.Loss, Colours: "a! b? a~b!",
 	Node: "a/1", Explain: theLink, Verdict: fails,
 	change: func(f *fleet) { f.lose("a/1"); f.depart("a/1") },
 }, {
@@ -198,11 +198,11 @@ var groupSituations = []Situation{{
 	Node: "b/1", Explain: toApp, Verdict: isUnverified,
 	change: func(f *fleet) { f.cutOff("b/1"); f.pass(time.Hour) },
 }, {
-	Reason: slimcppb.Reason_REASON_GROUP_SILENT, Subject: "a~b", Impact: diagnose.Loss, Colours: "a? a~b!", Explain: theLink, Verdict: fails,
+	Reason: slimcppb.Reason_REASON_GROUP_SILENT, Subject: "a~b", Impact: diagnose.Loss, Colours: "a? b? a~b!", Explain: theLink, Verdict: fails,
 	build:  emptyMesh,
 	change: func(f *fleet) { f.register("a/1", gateway("a-ext:1")); f.silence("a/1"); f.register("b/1") },
 }, {
-	Reason: slimcppb.Reason_REASON_ENDPOINT_MISSING, Subject: "a~b", Impact: diagnose.Loss, Colours: "a~b!", Explain: theLink, Verdict: fails,
+	Reason: slimcppb.Reason_REASON_ENDPOINT_MISSING, Subject: "a~b", Impact: diagnose.Loss, Colours: "a? b? a~b!", Explain: theLink, Verdict: fails,
 	build:  emptyMesh,
 	change: func(f *fleet) { f.register("a/1"); f.register("b/1") },
 }, {
@@ -255,7 +255,7 @@ var hubSituations = []Situation{{
 	Reason: slimcppb.Reason_REASON_SINGLE_POINT_OF_FAILURE, Subject: "h/1", Quiet: true,
 	build: oneHub,
 }, {
-	Name: "the only hub", Reason: slimcppb.Reason_REASON_GROUP_DISCONNECTED, Subject: "h", Impact: diagnose.Loss, Colours: "h! a~h! b~h!",
+	Name: "the only hub", Reason: slimcppb.Reason_REASON_GROUP_DISCONNECTED, Subject: "h", Impact: diagnose.Loss, Colours: "a? b? h! a~h! b~h!",
 	Node: "h/1", Explain: "route org/ns/b a", Verdict: fails,
 	build: oneHub, change: func(f *fleet) { f.remove("h/1") },
 }, {
@@ -273,16 +273,16 @@ var hubSituations = []Situation{{
 }}
 
 var linkSituations = []Situation{{
-	Reason: slimcppb.Reason_REASON_LINK_PENDING, Subject: "a~b", Colours: "a~b?", Node: "b/1", Explain: theLink, Verdict: fails,
+	Reason: slimcppb.Reason_REASON_LINK_PENDING, Subject: "a~b", Colours: "a? b? a~b?", Node: "b/1", Explain: theLink, Verdict: fails,
 	build: undialled,
 }, {
-	Name: "for long", Reason: slimcppb.Reason_REASON_LINK_PENDING, Subject: "a~b", Impact: diagnose.Loss, Colours: "a~b!", Node: "a/1",
+	Name: "for long", Reason: slimcppb.Reason_REASON_LINK_PENDING, Subject: "a~b", Impact: diagnose.Loss, Colours: "a? b? a~b!", Node: "a/1",
 	build: undialled, change: func(f *fleet) { f.pass(time.Minute) },
 }, {
-	Reason: slimcppb.Reason_REASON_LINK_UNCLAIMED, Subject: "a~b", Impact: diagnose.Loss, Colours: "a~b!", Node: "b/1", Explain: theLink, Verdict: fails,
+	Reason: slimcppb.Reason_REASON_LINK_UNCLAIMED, Subject: "a~b", Impact: diagnose.Loss, Colours: "a? b? a~b!", Node: "b/1", Explain: theLink, Verdict: fails,
 	build: undialled, change: func(f *fleet) { f.reconciled("b/1", dialled(f.link("a", "b"), "")); f.pass(time.Minute) },
 }, {
-	Name: "and replaced", Reason: slimcppb.Reason_REASON_LINK_UNCLAIMED, Subject: "a~b", Impact: diagnose.Loss, Colours: "a~b!", Node: "b/1",
+	Name: "and replaced", Reason: slimcppb.Reason_REASON_LINK_UNCLAIMED, Subject: "a~b", Impact: diagnose.Loss, Colours: "a? b? a~b!", Node: "b/1",
 	build: undialled,
 	change: func(f *fleet) {
 		link := f.link("a", "b")
@@ -290,7 +290,7 @@ var linkSituations = []Situation{{
 		f.do(&slimcppb.ReplaceLink{LinkId: link.ID, Revision: link.SourceRevision})
 	},
 }, {
-	Reason: slimcppb.Reason_REASON_LINK_FAILED, Subject: "a~b", Impact: diagnose.Loss, Colours: "a~b!", Node: "a/1", Explain: toApp, Verdict: fails,
+	Reason: slimcppb.Reason_REASON_LINK_FAILED, Subject: "a~b", Impact: diagnose.Loss, Colours: "a? b? a~b!", Node: "a/1", Explain: toApp, Verdict: fails,
 	change: func(f *fleet) { f.failLink("a", "b") },
 }, {
 	Name: "with a detour", Reason: slimcppb.Reason_REASON_LINK_FAILED, Subject: "a~b", Colours: "a~b?", Node: "a/1", Explain: theLink, Verdict: fails,

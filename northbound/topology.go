@@ -49,6 +49,7 @@ func (s *Service) AddSegment(ctx context.Context, request *controlplanepb.AddSeg
 		auditAction:    "add segment",
 		auditKeyValues: []any{"segment", name},
 		argErr:         checkNewSegment(name),
+		isDone:         func(view *fsm.View) bool { return !view.ConfigManaged() && view.HasSegment(name) },
 		command:        &slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: name}}},
 	})
 	return &controlplanepb.AddSegmentResponse{}, err
@@ -109,6 +110,7 @@ func (s *Service) AddTopologyLink(ctx context.Context, request *controlplanepb.A
 			response.Warnings = missingGroupWarnings(view, termsOf(ctx), a, b)
 			return s.checkEditIsGuarded(ctx, view, segment, func(edges [][2]string) [][2]string { return append(edges, edgeOf(a, b)) })
 		},
+		isDone: func(view *fsm.View) bool { return view.HasManagedEdge(segment, edgeOf(a, b)) },
 		command: &slimcppb.Command{Payload: &slimcppb.Command_AddEdge{
 			AddEdge: &slimcppb.AddEdge{Segment: segment, GroupA: a, GroupB: b},
 		}},

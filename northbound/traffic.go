@@ -19,15 +19,15 @@ func (s *Service) ListTraffic(_ *slimcppb.ListTrafficRequest, stream grpc.Server
 		return err
 	}
 	for link, traffic := range s.diagnosisInput(view).LinksWithTraffic() {
-		entry := &slimcppb.LinkTraffic{
-			LinkId: link.ID, SourceNodeId: link.SourceNode, DestNodeId: link.DestNode,
-			ToDest: traffic.GetReceived(), ToSource: traffic.GetSent(),
-		}
-		if err := stream.Send(entry); err != nil {
+		if err := stream.Send(trafficEntry(link, traffic.GetReceived(), traffic.GetSent())); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func trafficEntry(link *fsm.Link, toDest, toSource *slimcppb.Flow) *slimcppb.LinkTraffic {
+	return &slimcppb.LinkTraffic{LinkId: link.ID, SourceNodeId: link.SourceNode, DestNodeId: link.DestNode, ToDest: toDest, ToSource: toSource}
 }
 
 // trafficOf returns the traffic report of a connected node's sidecar, or nil if this replica has none.

@@ -3,10 +3,11 @@
 #
 # Runs one benchmark. CASE is a pattern that selects among its cases, and the flags go to "go test".
 # With "-before DIR", an absolute path, these also print ratios to the binaries there: scale,
-# followers, idle, links, calls, first and clients.
+# commands, followers, idle, links, calls, first and clients.
 #
 #   (no name)    time and memory of the hot paths
 #   scale        what fleets of up to 10,000 nodes cost, and churn
+#   commands     each command and each request of the console, with 5 and with 200 sites; needs GNU time
 #   soak         30 minutes of churn, in which heap, goroutines and disk must level off
 #   followers    how soon a follower is ready after 20 s away, and has a change
 #   long         ten minutes of full load with each of the timings: no election that nobody asked for
@@ -37,6 +38,7 @@ esac
 case $name in
 "") go test -run '^$' -bench . -benchmem -timeout 30m ./... ${flags[@]+"${flags[@]}"} ;;
 scale) run Scale -tags e2e ./test/scale ;;
+commands) run Commands -tags e2e ./test/scale ;;
 soak) run Soak -tags e2e ./test/scale ;;
 followers) run 'Follower.*' ./test/load ;;
 long) run SteadyLeadership ./test/load -steady.time 10m ;;

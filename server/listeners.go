@@ -42,6 +42,8 @@ type grpcServer struct {
 type grpcServers struct {
 	north []*grpcServer
 	south []*grpcServer
+	// local has the server of local_socket, if that is open. It has no roles that a reload could change.
+	local []*grpcServer
 
 	mu sync.Mutex
 	// acceptNodes is true while the southbound listeners that have a valid certificate are open.
@@ -95,6 +97,7 @@ func (s *Server) listen() (*grpcServers, error) {
 		s.logger.Info("operators' listener", "listener", settings.Key, "address", port.Addr().String(), "admin", describeAdmins(settings))
 		all.north = append(all.north, each)
 	}
+	all.local = s.listenLocal(service)
 	for _, settings := range s.settings.Southbound {
 		security, err := auth.NewSecurity(settings.Key+".tls", settings.TLS, s.spireAgents)
 		if err != nil {
@@ -213,7 +216,7 @@ func (s *Server) listenerOptions(settings config.Listener, security *auth.Securi
 
 // start serves on every listener. The returned channel receives the errors of listeners that fail.
 func (s *grpcServers) start(logger hclog.Logger) <-chan error {
-	failed := make(chan error, len(s.north)+len(s.south))
+	failed := make(chan error, len(s.all()))
 	for _, each := range s.all() {
 		go func() {
 			if err := each.grpc.Serve(each.listener); err != nil {
@@ -225,7 +228,7 @@ func (s *grpcServers) start(logger hclog.Logger) <-chan error {
 	return failed
 }
 
-func (s *grpcServers) all() []*grpcServer { return slices.Concat(s.north, s.south) }
+func (s *grpcServers) all() []*grpcServer { return slices.Concat(s.north, s.local, s.south) }
 
 func (s *grpcServers) addresses(side []*grpcServer) []string {
 	var addresses []string

@@ -4,10 +4,14 @@ import (
 	"errors"
 	"net"
 	"os"
+	"path/filepath"
+	"slices"
 	"sync"
 
+	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/files/filecall"
 	"github.com/slim-cp/slim-cp/internal/network/listener"
+	"github.com/slim-cp/slim-cp/northbound"
 )
 
 // socketMode gives only the owner and the group access to a Unix socket, since whoever can open it is an admin.
@@ -19,6 +23,30 @@ func listenNorth(network, address string) (net.Listener, error) {
 		return net.Listen(network, address)
 	}
 	return filecall.Get(address, filecall.Timeout, func() (net.Listener, error) { return listenUnix(address) })
+}
+
+// listenLocal opens local_socket, unless a northbound listener has its path. It only warns of a failure,
+// since the same generated file also runs in containers that cannot write there.
+func (s *Server) listenLocal(service *northbound.Service) []*grpcServer {
+	settings := config.Listener{Key: "local_socket", Endpoint: config.Endpoint{Network: "unix", Address: s.settings.LocalSocket}, TLS: config.ServerTLS{Insecure: true}}
+	path := settings.Endpoint.Address
+	if path == "" || slices.ContainsFunc(s.settings.Northbound, func(l config.Listener) bool { return l.Endpoint == settings.Endpoint }) {
+		return nil
+	}
+	port, err := filecall.Get(path, filecall.Timeout, func() (net.Listener, error) {
+		if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
+			return nil, err
+		}
+		return listenUnix(path)
+	})
+	if err != nil {
+		s.logger.Warn("there is no local socket, so commands on this machine need a context", "local_socket", path, "error", err)
+		return nil
+	}
+	each := &grpcServer{settings: settings, roles: newListenerRoles(settings, nil), listener: s.operatorConns.ListenBehind(s.proxies(settings), port)}
+	each.grpc = northbound.NewServer(service, s.health, each.roles.access, s.listenerOptions(settings, nil, nil)...)
+	s.logger.Info("operators' listener", "listener", settings.Key, "address", path, "admin", describeAdmins(settings))
+	return []*grpcServer{each}
 }
 
 func listenUnix(path string) (net.Listener, error) {

@@ -110,6 +110,8 @@ var servicesOfEveryVersion = []string{
 func (e endpoint) connectionHint(failure dial.CallFailure, v vocabulary) string {
 	own, now := e.firstExpiringCertificate(), time.Now()
 	switch {
+	case e.deniedLocalSocket:
+		return "only root may use the socket of this machine's replica: use sudo, or a context"
 	case e.TLS == nil && failure.HungUp:
 		return "the server may want TLS: " + v.tlsHint + "; or this is not its northbound port"
 	case e.TLS == nil:

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
@@ -55,12 +56,40 @@ func (t *commandTree) callForChange(command *cobra.Command, action string, call 
 const (
 	// requestIDKey is the gRPC metadata key of a change's request id in the northbound API.
 	requestIDKey = "slimcp-request-id"
+	// changedKey is the response header that says whether a call has changed anything.
+	changedKey = "slimcp-changed"
 	// retryDelay is the wait before a change is sent again.
 	retryDelay = 300 * time.Millisecond
 	// minTimeForRetry is how much time must be left before the deadline for a retry. A second attempt
 	// that times out would turn a change that was not made into one that may have been.
 	minTimeForRetry = retryDelay + time.Second
 )
+
+// changeReport records whether the calls of a command have changed anything. Only the answer to a change
+// says so, and not that of a replica before 0.10.0.
+type changeReport struct{ changed atomic.Pointer[bool] }
+
+func (r *changeReport) record(event stats.RPCStats) {
+	if in, ok := event.(*stats.InHeader); ok && len(in.Header.Get(changedKey)) > 0 {
+		r.changed.Store(new(in.Header.Get(changedKey)[0] == "true"))
+	}
+}
+
+// withChanged returns a message with the key "changed" for its document, if a replica has reported that.
+func (t *commandTree) withChanged(message proto.Message) any {
+	if changed := t.report.changed.Load(); changed != nil {
+		return extended{message, map[string]any{"changed": *changed}}
+	}
+	return message
+}
+
+// unchangedRemark returns what follows the sentence of a command that had nothing left to do.
+func (t *commandTree) unchangedRemark() string {
+	if changed := t.report.changed.Load(); changed != nil && !*changed {
+		return " (already so: nothing was changed)"
+	}
+	return ""
+}
 
 // hasTimeLeft reports whether ctx has no deadline, or one that is at least the given duration away.
 func hasTimeLeft(ctx context.Context, least time.Duration) bool {

@@ -7,8 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -25,8 +26,7 @@ type client struct {
 	slimcppb.AccessServiceClient
 	slimcppb.MonitorServiceClient
 	slimcppb.SidecarServiceClient
-	slimcppb.SidecarListServiceClient
-	slimcppb.TrafficServiceClient
+	slimcppb.RowServiceClient
 
 	server endpoint
 }
@@ -40,8 +40,7 @@ func newClient(connection *grpc.ClientConn, asked endpoint) client {
 		slimcppb.NewAccessServiceClient(connection),
 		slimcppb.NewMonitorServiceClient(connection),
 		slimcppb.NewSidecarServiceClient(connection),
-		slimcppb.NewSidecarListServiceClient(connection),
-		slimcppb.NewTrafficServiceClient(connection),
+		slimcppb.NewRowServiceClient(connection),
 		asked,
 	}
 }
@@ -78,31 +77,52 @@ func submitAndPrint[Request, Response any](t *commandTree, command *cobra.Comman
 	if noted, ok := any(answer).(interface{ GetNotes() []string }); ok {
 		notes = noted.GetNotes()
 	}
-	return t.printMessage(command, indented(sentence, notes), any(answer).(proto.Message), name)
+	return t.printMessage(command, indented(sentence+t.unchangedRemark(), notes), any(answer).(proto.Message), name)
 }
 
 // streamMethod is a method of client that answers with a stream.
 type streamMethod[Request, Entry any] func(client, context.Context, *Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Entry], error)
 
-// fetchAll calls a server-streaming RPC that reads state, and returns all entries and the gRPC trailer.
-func fetchAll[Request, Entry any](t *commandTree, command *cobra.Command, action string, request *Request, call streamMethod[Request, Entry]) (entries []*Entry, trailer metadata.MD, err error) {
+// fetchAll calls a server-streaming RPC that reads state, and returns all entries.
+func fetchAll[Request, Entry any](t *commandTree, command *cobra.Command, action string, request *Request, call streamMethod[Request, Entry]) (entries []*Entry, err error) {
 	err = t.connect(command, 0, action, func(ctx context.Context, c client) (err error) {
-		entries, err = receiveAll(call(c, ctx, request, grpc.Trailer(&trailer)))
+		entries, err = receiveAll(call(c, ctx, request))
 		return err
 	})
-	return entries, trailer, err
+	return entries, err
 }
 
-// receiveAll blocks until it has read a stream to its end, and returns the entries. If err, the error of
-// opening the stream, is not nil, it reads nothing.
-func receiveAll[T any](stream grpc.ServerStreamingClient[T], err error) (entries []*T, _ error) {
+// readRows reads a list by RowService. slimctl uses upstream's API instead, and so does slim-cp at a
+// replica that is not upgraded yet.
+func (t *commandTree) readRows(command *cobra.Command, action string, own, upstream func(context.Context, client) error) error {
+	return t.connect(command, 0, action, func(ctx context.Context, c client) error {
+		if t.vocabulary.isSlimCP {
+			if err := own(ctx, c); status.Code(err) != codes.Unimplemented {
+				return err
+			}
+		}
+		return upstream(ctx, c)
+	})
+}
+
+// receiveEach blocks until it has read a stream to its end, and passes each entry to add. If err, the error
+// of opening the stream, is not nil, it reads nothing.
+func receiveEach[T any](stream grpc.ServerStreamingClient[T], err error, add func(*T)) error {
 	if err == nil {
 		err = receive(stream, func(entry *T) error {
-			entries = append(entries, entry)
+			add(entry)
 			return nil
 		})
 	}
-	if !errors.Is(err, io.EOF) {
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+// receiveAll is receiveEach that returns the entries.
+func receiveAll[T any](stream grpc.ServerStreamingClient[T], err error) (entries []*T, _ error) {
+	if err := receiveEach(stream, err, func(entry *T) { entries = append(entries, entry) }); err != nil {
 		return nil, err
 	}
 	return entries, nil

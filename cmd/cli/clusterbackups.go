@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -15,7 +16,7 @@ func backupLines(replicas []*slimcppb.ReplicaStatus) (lines []string) {
 	agesByURL := map[string][]time.Duration{}
 	for _, replica := range replicas {
 		if replica.GetSnapshots().GetFailing() {
-			problems = append(problems, replica.GetName()+" cannot save its scheduled snapshots: see its log")
+			problems = append(problems, replica.GetName()+" cannot save its scheduled snapshots: "+cmp.Or(replica.GetSnapshots().GetProblem(), "see its log"))
 		}
 		upload := replica.GetSnapshots().GetUpload()
 		if upload == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -50,7 +51,7 @@ func (t *commandTree) showClusterStatus(command *cobra.Command, wait, failOnProb
 	if err != nil {
 		return err
 	}
-	correctForUnreachableMembers(answer)
+	rows.CompleteCluster(answer)
 	if t.format.isHumanReadable() || t.format == formatName {
 		err = t.print(command, t.clusterListing(answer))
 	} else {
@@ -87,52 +88,6 @@ func clusterProblem(answer *slimcppb.ClusterStatusResponse, expected uint) strin
 	return ""
 }
 
-// correctForUnreachableMembers adjusts a cluster status that shows no working leader (see hasLeader).
-// It shows an unreachable leader as a plain voter, and reports the quorum as lost if no majority of the
-// voters answered.
-func correctForUnreachableMembers(answer *slimcppb.ClusterStatusResponse) {
-	if hasLeader(answer) {
-		return
-	}
-	voters, answering, withoutLog := 0, 0, 0
-	for _, replica := range answer.GetReplicas() {
-		if replica.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_LEADER && !hasAnswered(replica) {
-			replica.Role = slimcppb.ReplicaRole_REPLICA_ROLE_VOTER
-		}
-		switch replica.GetRole() {
-		case slimcppb.ReplicaRole_REPLICA_ROLE_LEADER, slimcppb.ReplicaRole_REPLICA_ROLE_VOTER:
-			voters++
-			if hasAnswered(replica) {
-				answering++
-			}
-			if replica.GetReason() == slimcppb.Reason_REASON_REPLICA_DISK_FAILED {
-				withoutLog++
-			}
-		}
-	}
-	if needed := voters/2 + 1; voters > 0 && answering < needed {
-		answer.QuorumLost = true
-		answer.Notes = slices.Insert(answer.Notes, 0, fmt.Sprintf("quorum lost, as this replica sees it: %d of %d voters answer, %d are needed: "+
-			"no change is possible until the others are started again "+
-			"(if they are lost for good: save what this one has with slim-cp snapshot save --stale, stop it, and run slim-cp cluster recover)",
-			answering, voters, needed))
-	} else if withoutLog > 0 && answering-withoutLog < needed {
-		answer.Notes = slices.Insert(answer.Notes, 0, "too few voters can use their disks: stop no replica before you have read "+
-			"slim-cp troubleshoot a-replicas-files-are-damaged")
-	}
-}
-
-// hasLeader reports whether the status names a leader, and either that leader or the queried replica
-// has answered and is healthy. If so, a member that did not answer in time may just be slow.
-func hasLeader(answer *slimcppb.ClusterStatusResponse) bool {
-	return answer.GetLeaderId() != "" && slices.ContainsFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool {
-		return (r.GetReplicaId() == answer.GetLeaderId() || r.GetReplicaId() == answer.GetReplicaId()) && r.GetHealthy() && hasAnswered(r)
-	})
-}
-
-// hasAnswered reports whether a member has reported its status. Every report has a nonzero schema.
-func hasAnswered(replica *slimcppb.ReplicaStatus) bool { return replica.GetSchema() != 0 }
-
 func (t *commandTree) clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
 	list := listing{
 		columns:     "NAME REPLICA_ID ROLE HEALTH READY APPLIED LAG LAST_CONTACT VERSION SCHEMA SESSIONS ADDRESS REFUSED CERTIFICATE",
@@ -167,7 +122,7 @@ func (t *commandTree) clusterHeading(answer *slimcppb.ClusterStatusResponse) str
 	switch at := slices.IndexFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetReplicaId() == answer.GetLeaderId() }); {
 	case answer.GetLeaderId() == "":
 		leader = "no leader"
-	case at >= 0 && !hasAnswered(answer.GetReplicas()[at]):
+	case at >= 0 && !rows.HasAnswered(answer.GetReplicas()[at]):
 		leader += ", which does not answer"
 	}
 	heading := t.onlyWide("cluster: %s\n", orAbsent(answer.GetClusterId())) + fmt.Sprintf("%s\nfailure tolerance: %d", leader, answer.GetFailureTolerance()) +
@@ -251,30 +206,17 @@ func replicaRow(replica *slimcppb.ReplicaStatus) []string {
 		ready = "yes"
 	}
 	number := func(n uint64) string {
-		if !hasAnswered(replica) {
+		if !rows.HasAnswered(replica) {
 			return absent
 		}
 		return strconv.FormatUint(n, 10)
 	}
 	return []string{
-		replica.GetName(), replica.GetReplicaId(), roleText(replica.GetRole()), healthText(replica), ready,
+		replica.GetName(), replica.GetReplicaId(), roleText(replica.GetRole()), replica.GetHealth(), ready,
 		number(replica.GetAppliedIndex()), number(replica.GetLag()), contact,
 		orAbsent(replica.GetVersion()), number(uint64(replica.GetSchema())),
 		number(replica.GetSessions()), replica.GetAddress(), refused, certificate,
 	}
-}
-
-// healthText returns a replica's health as one word. The reason is printed below the table.
-func healthText(replica *slimcppb.ReplicaStatus) string {
-	switch {
-	case replica.GetHealthy():
-		return "healthy"
-	case !hasAnswered(replica):
-		return "unreachable"
-	case replica.GetDraining():
-		return "stopping"
-	}
-	return "unhealthy"
 }
 
 func roleText(role slimcppb.ReplicaRole) string {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -236,7 +237,7 @@ func TestAMajorityWithoutDisksIsToldToKeepRunning(t *testing.T) {
 				replica.Reason = slimcppb.Reason_REASON_REPLICA_DISK_FAILED.Enum()
 			}
 		})
-		if correctForUnreachableMembers(answer); strings.Contains(fmt.Sprint(answer.GetNotes()), "stop no replica") != isTold {
+		if rows.CompleteCluster(answer); strings.Contains(fmt.Sprint(answer.GetNotes()), "stop no replica") != isTold {
 			t.Errorf("with %d failed disks the notes are %q", failed, answer.GetNotes())
 		}
 	}

@@ -8,8 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // completionTimeout bounds how long a shell waits for completions after the tab key.
@@ -55,7 +56,7 @@ func completeWith(fetch candidateFunc) cobra.CompletionFunc {
 }
 
 func (t *commandTree) nodeNames(command *cobra.Command, _ string) []string {
-	nodes, _, _ := t.fetchNodes(command, "list nodes")
+	nodes, _ := t.fetchNodes(command, "list nodes")
 	return mapSlice(nodes, (*controlplanepb.NodeEntry).GetId)
 }
 

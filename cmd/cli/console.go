@@ -28,6 +28,7 @@ func (t *commandTree) consoleCommand() *cobra.Command {
 	var options consoleOptions
 	command := verbCommand("console", "Open the web console in a browser, with the credentials of the context",
 		func(command *cobra.Command, _ []string) error { return t.serveConsole(command, options) })
+	command.Annotations = map[string]string{needsPortAnnotation: ""}
 	command.Long = "Serve the web console on 127.0.0.1 until Ctrl-C, and open it in a browser (environment BROWSER). " +
 		"The command asks the replicas' admin listeners with the credentials of the context, so the browser needs no certificate. " +
 		"If a replica fails, it asks the next. It passes on only the console's pages, and only to a browser that has the printed address. " +

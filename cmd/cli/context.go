@@ -77,7 +77,7 @@ func addContext(command *cobra.Command, name string, saved savedContext) error {
 	}
 	saved.resolvePaths(here)
 	outcome := "added"
-	err = changeContexts(command.Context(), func(file *contextsFile) error {
+	changed, err := changeContexts(command.Context(), func(file *contextsFile) error {
 		if _, found := file.Contexts[name]; found {
 			outcome = "replaced"
 		} else if len(file.Contexts) == 0 {
@@ -89,12 +89,12 @@ func addContext(command *cobra.Command, name string, saved savedContext) error {
 	if err != nil {
 		return err
 	}
-	return printContext(command, name, outcome)
+	return printContext(command, name, outcome, changed)
 }
 
 func (t *commandTree) useContext(command *cobra.Command, args []string) error {
 	name := args[0]
-	err := changeContexts(command.Context(), func(file *contextsFile) error {
+	changed, err := changeContexts(command.Context(), func(file *contextsFile) error {
 		file.Current = name
 		_, err := file.find(name)
 		return err
@@ -107,12 +107,12 @@ func (t *commandTree) useContext(command *cobra.Command, args []string) error {
 			fmt.Fprintf(command.ErrOrStderr(), "Warning: %s is set, and overrides the current context\n", set)
 		}
 	}
-	return printContext(command, name, "is the current one")
+	return printContext(command, name, "is the current one", changed)
 }
 
 func removeContext(command *cobra.Command, args []string) error {
 	name := args[0]
-	err := changeContexts(command.Context(), func(file *contextsFile) error {
+	changed, err := changeContexts(command.Context(), func(file *contextsFile) error {
 		_, err := file.find(name)
 		delete(file.Contexts, name)
 		if file.Current == name {
@@ -123,11 +123,11 @@ func removeContext(command *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	return printContext(command, name, "removed")
+	return printContext(command, name, "removed", changed)
 }
 
-func printContext(command *cobra.Command, name, outcome string) error {
-	return Print(command, fmt.Sprintf("Context '%s' %s\n", name, outcome), map[string]any{"name": name}, name)
+func printContext(command *cobra.Command, name, outcome string, changed bool) error {
+	return Print(command, fmt.Sprintf("Context '%s' %s\n", name, outcome), map[string]any{"name": name, "changed": changed}, name)
 }
 
 func (t *commandTree) listContexts(command *cobra.Command) error {

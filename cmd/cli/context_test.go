@@ -99,3 +99,13 @@ func TestPathsInAContextBeginAtItsFile(t *testing.T) {
 		t.Error("the token was not sent")
 	}
 }
+
+func TestContextCommandsSayWhetherTheyHaveChangedAnything(t *testing.T) {
+	isolate(t)
+	for _, step := range [][2]string{
+		{"add a --server a:1", "true"}, {"add a --server a:1", "false"}, {"add a --server a:2", "true"}, {"use a", "false"},
+		{"add b --server b:1", "true"}, {"use b", "true"}, {"remove a", "true"},
+	} {
+		wantParts(t, run(t, Options{}, strings.Fields("context "+step[0]+" -o json")...).stdout, `"changed": `+step[1])
+	}
+}

@@ -62,33 +62,34 @@ func readContexts() (contextsFile, error) {
 }
 
 // changeContexts locks and reads the contexts file, applies change, and writes the file back.
-func changeContexts(ctx context.Context, change func(*contextsFile) error) error {
+func changeContexts(ctx context.Context, change func(*contextsFile) error) (changed bool, err error) {
 	if contextsPath() == "" {
-		return errors.New("there is no place for contexts: set HOME or " + contextsVariable)
+		return false, errors.New("there is no place for contexts: set HOME or " + contextsVariable)
 	}
 	unlock, err := lockFolderOf(ctx, contextsPath())
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer unlock()
 	file, err := readContexts()
 	if err != nil {
-		return err
+		return false, err
 	}
 	if file.Contexts == nil {
 		file.Contexts = map[string]savedContext{}
 	}
-	if err := change(&file); err != nil {
-		return err
+	current, before := file.Current, maps.Clone(file.Contexts)
+	if err := change(&file); err != nil || file.Current == current && maps.Equal(file.Contexts, before) {
+		return false, err
 	}
 	var text bytes.Buffer
 	if err := encode(&text, formatYAML, file); err != nil {
-		return fmt.Errorf("encode contexts: %w", err)
+		return false, fmt.Errorf("encode contexts: %w", err)
 	}
 	if err := writePrivate(file.path, text.Bytes()); err != nil {
-		return fmt.Errorf("write contexts: %w", err)
+		return false, fmt.Errorf("write contexts: %w", err)
 	}
-	return nil
+	return true, nil
 }
 
 func (f contextsFile) names() []string { return slices.Sorted(maps.Keys(f.Contexts)) }

@@ -26,9 +26,9 @@ type devFallback struct {
 	commandChangesState bool
 }
 
-// endpoints returns the servers that a command connects to: the configured ones, or else the default
-// server. If the default server refuses connections and a dev cluster runs, it returns that cluster's
-// replicas.
+// endpoints returns the servers that a command connects to: the configured ones, or else the socket of
+// this machine's replica, or else the default server. If the default server refuses connections and a dev
+// cluster runs, it returns that cluster's replicas.
 func (t *commandTree) endpoints(command *cobra.Command) ([]endpoint, error) {
 	t.connection.tokenProgram = cmp.Or(t.connection.tokenProgram, &tokenProgram{})
 	endpoints, err := t.connection.resolve(command.Context(), command.Flags(), t.vocabulary, t.defaultServer)
@@ -38,6 +38,9 @@ func (t *commandTree) endpoints(command *cobra.Command) ([]endpoint, error) {
 	if !t.warnedOfFiles {
 		t.warnedOfFiles = true
 		warn(command, endpoints[0].warnings...)
+	}
+	if _, needsPort := command.Annotations[needsPortAnnotation]; t.vocabulary.isSlimCP && t.defaultServer == DefaultServer && !needsPort {
+		endpoints[0] = tryLocalSocket(command.Context(), endpoints[0])
 	}
 	t.dev.once.Do(func() {
 		if cluster, found := findDevCluster(command.Context(), endpoints[0]); found {
@@ -83,7 +86,7 @@ func DevPort(ctx context.Context) int {
 	flags, v := pflag.NewFlagSet("", pflag.ContinueOnError), SlimCP.vocabulary()
 	connection.define(flags, v, DefaultServer)
 	if endpoints, err := connection.resolve(ctx, flags, v, DefaultServer); err == nil {
-		if cluster, found := findDevCluster(ctx, endpoints[0]); found {
+		if cluster, found := findDevCluster(ctx, tryLocalSocket(ctx, endpoints[0])); found {
 			return cluster.Port
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"maps"
 	"regexp"
 	"strings"
 
@@ -28,12 +29,40 @@ func encode(output *bytes.Buffer, f format, document any) error {
 	return encoder.Encode(document)
 }
 
-// document converts a message to the value that encode writes in this format.
-func (f format) document(message proto.Message) any {
-	if f == formatProtoJSON {
-		return protoJSON{message}
+// extended is a message to whose document slim-cp adds keys. The format protojson has only the message,
+// since programs decode that format by the message's schema.
+type extended struct {
+	message proto.Message
+	keys    map[string]any
+}
+
+// withRow returns a row's entry with the row's other fields as further keys, or for slimctl only the entry.
+func (t *commandTree) withRow(entry, row proto.Message) any {
+	if !t.vocabulary.isSlimCP || t.format.isHumanReadable() {
+		return entry
 	}
-	return documentOf(message)
+	keys := map[string]any{}
+	addFields(keys, row.ProtoReflect(), "entry")
+	return extended{entry, keys}
+}
+
+// document converts a message or an extended one to the value that encode writes in this format. Any other
+// value is a document already.
+func (f format) document(value any) any {
+	switch value := value.(type) {
+	case extended:
+		document := f.document(value.message)
+		if fields, ok := document.(map[string]any); ok {
+			maps.Copy(fields, value.keys)
+		}
+		return document
+	case proto.Message:
+		if f == formatProtoJSON {
+			return protoJSON{value}
+		}
+		return documentOf(value)
+	}
+	return value
 }
 
 // protoJSON is a message that encodes itself by protojson, with the names of the wire schema.
@@ -66,14 +95,19 @@ func documentOf(message proto.Message) any {
 		}
 		return document
 	}
-	document := map[string]any{}
-	fields := reflected.Descriptor().Fields()
+	document := make(map[string]any, reflected.Descriptor().Fields().Len())
+	addFields(document, reflected, "")
+	return document
+}
+
+// addFields adds the fields of a message to a document, but not the one that is named except.
+func addFields(document map[string]any, message protoreflect.Message, except protoreflect.Name) {
+	fields := message.Descriptor().Fields()
 	for i := range fields.Len() {
-		if field := fields.Get(i); !field.HasPresence() || reflected.Has(field) {
-			document[string(field.Name())] = fieldDocument(field, reflected.Get(field))
+		if field := fields.Get(i); field.Name() != except && (!field.HasPresence() || message.Has(field)) {
+			document[string(field.Name())] = fieldDocument(field, message.Get(field))
 		}
 	}
-	return document
 }
 
 func fieldDocument(field protoreflect.FieldDescriptor, value protoreflect.Value) any {
@@ -125,11 +159,13 @@ func shortName(enum protoreflect.EnumDescriptor, number protoreflect.EnumNumber)
 	if value == nil {
 		return "UNKNOWN"
 	}
-	words := strings.Split(string(value.Name()), "_")
-	for i := range words {
-		if strings.EqualFold(strings.Join(words[:i], ""), string(enum.Name())) {
-			return strings.Join(words[i:], "_")
+	rest, prefix := string(value.Name()), string(enum.Name())
+	for prefix != "" {
+		word, after, found := strings.Cut(rest, "_")
+		if !found || len(word) > len(prefix) || !strings.EqualFold(word, prefix[:len(word)]) {
+			return string(value.Name())
 		}
+		rest, prefix = after, prefix[len(word):]
 	}
-	return string(value.Name())
+	return rest
 }

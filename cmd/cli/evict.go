@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // duration is a flag value that also accepts days and weeks, as configuration files do.
@@ -54,8 +54,7 @@ func evicteeName(eviction *slimcppb.Eviction) string {
 }
 
 func (t *commandTree) fetchEvictions(command *cobra.Command) ([]*slimcppb.Eviction, error) {
-	evictions, _, err := fetchAll(t, command, "list evictions", &slimcppb.ListEvictionsRequest{}, client.ListEvictions)
-	return evictions, err
+	return fetchAll(t, command, "list evictions", &slimcppb.ListEvictionsRequest{}, client.ListEvictions)
 }
 
 func (t *commandTree) evictionCommand() *cobra.Command {
@@ -72,7 +71,7 @@ func (t *commandTree) evictionCommand() *cobra.Command {
 			} else if eviction.GetUntilSecret() {
 				until = "a new secret"
 			}
-			list.add(eviction, evicteeName(eviction), nanosText(eviction.GetTimeUnixNanos()), until)
+			list.add(extended{eviction, map[string]any{"until": until}}, evicteeName(eviction), nanosText(eviction.GetTimeUnixNanos()), until)
 		}
 		return t.print(command, list)
 	})

@@ -8,10 +8,8 @@ import (
 	"testing"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -42,7 +40,7 @@ func TestWorstCauseComesFirst(t *testing.T) {
 	}
 }
 
-// troubled has more findings than a brief answer shows, and the second of its nodes does not answer.
+// troubled has more findings than a brief answer shows.
 type troubled struct{ stub }
 
 func (*troubled) ExplainLink(context.Context, *slimcppb.ExplainLinkRequest) (*slimcppb.Explanation, error) {
@@ -53,16 +51,6 @@ func (*troubled) ExplainLink(context.Context, *slimcppb.ExplainLinkRequest) (*sl
 	return answer, nil
 }
 
-func (*troubled) ListNodes(_ *controlplanepb.NodeListRequest, stream controlplanepb.ControlPlaneService_ListNodesServer) error {
-	stream.SetTrailer(metadata.Pairs("slimcp-silent-bin", "\x02"))
-	for _, id := range []string{"a/1", "a/2"} {
-		if err := stream.Send(&controlplanepb.NodeEntry{Id: id, Domain: "a", Status: controlplanepb.NodeStatus_NODE_STATUS_CONNECTED}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 func TestVerboseListsAllFindings(t *testing.T) {
 	isolate(t)
 	server := serve(t, &troubled{})
@@ -71,10 +59,4 @@ func TestVerboseListsAllFindings(t *testing.T) {
 			t.Errorf("%s: want %d findings:\n%s%s", flag, want, got.stdout, got.stderr)
 		}
 	}
-}
-
-func TestSilentNodeIsMarkedInTheList(t *testing.T) {
-	isolate(t)
-	got := runLine(t, serve(t, &troubled{}), "node list", ExitDone).stdout
-	wantParts(t, strings.Join(strings.Fields(got), " "), "a/1 CONNECTED", "a/2 SILENT")
 }

@@ -61,6 +61,7 @@ func (t *commandTree) generateCommand() *cobra.Command {
 	flags.StringSliceVar(&request.Readers, "reader", nil, "add a reader of this `name`, who can see the fleet and change nothing")
 	flags.StringSliceVar(&request.Remove, "remove", nil, "drop the replica or address of this `name`, or revoke the access of that user")
 	flags.BoolVar(&request.Force, "force", false, "also add a user who was removed, whose old certificate then works again")
+	flags.BoolVar(&request.DryRun, "dry-run", false, "only print which files would be written")
 	flags.BoolVar(&request.Renew, "renew", false, "replace the certificates and keys of all replicas and operators")
 	flags.BoolVar(&request.Kubernetes, "kubernetes", false, "write the files of a cluster in Kubernetes; later runs remember it")
 	flags.StringVar(&request.Placement.Image, "image", "", "in Kubernetes: the `image` of slim-cp")
@@ -101,11 +102,13 @@ func (t *commandTree) generate(command *cobra.Command, dir string, request clust
 	if err != nil {
 		return fmt.Errorf("--dir: %w", err)
 	}
-	unlock, err := lockFolderOf(command.Context(), filepath.Join(dir, clusterfiles.CAFile))
-	if err != nil {
-		return err
+	if !request.DryRun || clusterfiles.IsGenerated(dir) { // The lock would make a missing directory.
+		unlock, err := lockFolderOf(command.Context(), filepath.Join(dir, clusterfiles.CAFile))
+		if err != nil {
+			return err
+		}
+		defer unlock()
 	}
-	defer unlock()
 	ctx, cancel := t.fileReadContext(command)
 	defer cancel()
 	result, err := clusterfiles.Generate(ctx, dir, request)

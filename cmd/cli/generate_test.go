@@ -5,7 +5,9 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func generateLine(t *testing.T, arguments string) outcome {
@@ -33,7 +36,7 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 		{"", "This is the existing cluster", []string{"No file has changed."}},
 		{"--renew", "This is the existing cluster", []string{"Renewed 8 of 8 certificate(s).", "administrator's: admin, alice, and any other", "As root on cp-1, cp-2, cp-3:", "systemctl reload"}},
 		{"--reader bob", "This is the existing cluster", []string{
-			"- admin: admin, alice\n- reader: bob\n- Nobody else.", "As root on cp-1, cp-2, cp-3:", "Give bob the folder operators/bob, with which",
+			"- admin: admin, alice\n- reader: bob\n- Root and the group slim-cp on a replica's machine have the role admin.\n- Nobody else.", "As root on cp-1, cp-2, cp-3:", "Give bob the folder operators/bob, with which",
 		}},
 		{"--remove alice", "This is the existing cluster", []string{"- admin: admin\n- reader: bob\n", "systemctl reload"}},
 		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3\n  slim-cp cluster status --wait --expect-replicas 3\n\nTo invite a site:\n  slim-cp group invite NAME > NAME.invitation\n\nGive bob"}},
@@ -241,4 +244,49 @@ func TestGenerateLeavesAnAdministratorWhomOperatorNames(t *testing.T) {
 	got := generateLine(t, "--operator carol,dave")
 	wantParts(t, got.stdout, "- admin: alice, carol\n", "- operator: dave ")
 	wantParts(t, got.stderr, "carol is an administrator, and stays one")
+}
+
+func TestGenerateDryRunPredictsTheRunAndWritesNothing(t *testing.T) {
+	isolate(t)
+	t.Chdir(t.TempDir())
+	document := func(line string) (said struct {
+		Changed bool
+		DryRun  bool `json:"dry_run"`
+		Written []string
+	},
+	) {
+		t.Helper()
+		got := generateLine(t, line+" -o json")
+		if err := json.Unmarshal([]byte(got.stdout), &said); err != nil {
+			t.Fatalf("%s: %v: %+v", line, err, got)
+		}
+		return said
+	}
+	files := func() (all []string) {
+		must.Succeed(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+			content, _ := os.ReadFile(path) // A folder has none.
+			all = append(all, path+string(content))
+			return err
+		}))
+		return all
+	}
+	for _, step := range []struct {
+		line    string
+		changes bool
+	}{{"cp-1.example cp-2.example cp-3.example", true}, {"", false}, {"--reader bob", true}, {"--reader bob", false}, {"--renew", true}} {
+		before := files()
+		dry := document(step.line + " --dry-run")
+		wantParts(t, generateLine(t, step.line+" --dry-run").stdout, map[bool]string{true: "Nothing was changed. Would write", false: "No file in"}[step.changes])
+		if !slices.Equal(files(), before) {
+			t.Fatalf("%q: the dry run has changed the directory", step.line)
+		}
+		done := document(step.line)
+		if !dry.DryRun || done.DryRun || dry.Changed != step.changes || done.Changed != step.changes || !slices.Equal(dry.Written, done.Written) {
+			t.Errorf("%q: the dry run says %+v, and the run %+v", step.line, dry, done)
+		}
+	}
+	_, steps, _ := strings.Cut(generateLine(t, "--remove cp-3.example").stdout, "Connect as")
+	if removal := strings.Index(steps, "cluster remove cp-3"); removal < 0 || strings.Index(steps, "--wait") < removal {
+		t.Errorf("the check of a smaller cluster does not follow the removal:%s", steps)
+	}
 }

@@ -33,6 +33,10 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 		text.WriteString("\n" + indented(step.text+":", step.commands))
 		steps = append(steps, map[string]any{"text": step.text, "commands": step.commands})
 	}
+	if request.DryRun {
+		text.Reset()
+		text.WriteString(dryRunSummary(dir, result))
+	}
 	replicas := mapSlice(result.Replicas, func(replica clusterfiles.Replica) any {
 		return map[string]any{"name": replica.Name, "host": replica.Host, "folder": result.FolderOf(replica)}
 	})
@@ -43,7 +47,23 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 	return Print(command, text.String(), map[string]any{
 		"dir": dir, "new_cluster": result.IsNewCluster, "replicas": replicas, "operators": result.Operators, "roles": roles,
 		"addresses": result.SiteAddresses, "written": append([]string{}, result.Written...), "steps": steps,
+		"changed": len(result.Written) > 0, "dry_run": request.DryRun,
 	}, result.Written...)
+}
+
+// dryRunSummary says what a run would write, and who would then have access.
+func dryRunSummary(dir string, result clusterfiles.Result) string {
+	if len(result.Written) == 0 {
+		return fmt.Sprintf("No file in %s would change.\n", printable(dir))
+	}
+	text := indented(fmt.Sprintf("Nothing was changed. Would write %s into %s:", countText(len(result.Written), "file"), dir), result.Written)
+	if len(result.ReplicasToRestart) > 0 && !result.IsNewCluster {
+		text += "These replicas would have to be started or restarted: " + strings.Join(result.ReplicasToRestart, ", ") + ".\n"
+	}
+	if result.AccessChanged || result.HasOpenPorts {
+		text += "\n" + accessSummary(result)
+	}
+	return text
 }
 
 func nextSteps(request clusterfiles.Request, result clusterfiles.Result) []nextStep {
@@ -206,9 +226,11 @@ func administratorSteps(result clusterfiles.Result) (steps []nextStep) {
 	for _, name := range result.Operators {
 		folder := clusterfiles.OperatorFolder(name)
 		if stepsUseContextOf(result, name) && (len(steps) == 0 || result.Changed(folder)) {
-			steps = append(steps, nextStep{"Connect as " + name + ", who needs only the folder " + folder, []string{
-				"export " + contextVariables(name), replicaCheck(result),
-			}})
+			commands := []string{"export " + contextVariables(name), replicaCheck(result)}
+			if len(result.Retired) > 0 { // A replica that is dropped may be dead, so the check follows its removal.
+				commands[1] = "slim-cp cluster status"
+			}
+			steps = append(steps, nextStep{"Connect as " + name + ", who needs only the folder " + folder, commands})
 		}
 	}
 	return steps
@@ -249,7 +271,7 @@ func retiringSteps(result clusterfiles.Result) []nextStep {
 		return nil
 	}
 	text := "Take"
-	if len(result.Added) > 0 { // The check of the count above is met by the old replicas too.
+	if len(result.Added) > 0 {
 		text = `Once "slim-cp cluster status" shows ` + strings.Join(mapSlice(result.Added, func(r clusterfiles.Replica) string { return r.Name }), ", ") + " as a voter, take"
 	}
 	removals := mapSlice(result.Retired, func(replica clusterfiles.Replica) string { return "slim-cp cluster remove " + replica.Name })

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -110,7 +111,8 @@ func TestGolden(t *testing.T) {
 						t.Fatalf("exit code %d, stderr %q; want %d and nothing", got.code, got.stderr, ExitDone)
 					}
 					folder := dialect.folder
-					if variant.output != "table" {
+					hasRows := folder == "slim-cp" && !variant.empty && slices.Contains([]string{"node-list", "group-list", "link-list", "link-list-all"}, c.file)
+					if variant.output != "table" && !hasRows { // Only the rows of slim-cp have more than upstream's entries.
 						folder = "documents"
 					}
 					compareGolden(t, filepath.Join("testdata", folder, c.file+variant.suffix), withoutAges(got.stdout))
@@ -184,7 +186,7 @@ func TestTableShape(t *testing.T) {
 func TestControlCharactersStayOffTheScreen(t *testing.T) {
 	list := listing{heading: "of \u202eb", columns: "NODE_ID"}
 	list.add(nil, "a\x1b[2Jb\nc")
-	output := list.table(tableStyle{})
+	output := printed(t, formatWide, "", list)
 	if strings.ContainsAny(output, "\x1b\u202e") || strings.Count(output, "\n") != 5 {
 		t.Errorf("table is %q", output)
 	}

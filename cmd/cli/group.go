@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,8 +12,11 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/northbound/rows"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+
 	"github.com/slim-cp/slim-cp/southbound/linkkey"
 )
 
@@ -110,16 +114,14 @@ func (t *commandTree) setGroupSecret(command *cobra.Command, word groupTermAndRP
 
 func (t *commandTree) removeGroup(command *cobra.Command, word groupTermAndRPCs, name string) error {
 	action, text := "remove "+word.singular+" "+name, fmt.Sprintf("%s '%s' removed (all nodes disconnected)", word.capitalized, name)
-	before, err := t.fetchGroups(command, action, word)
-	if err != nil {
-		return err
-	}
 	if t.vocabulary.isSlimCP {
-		err = submitAndPrint(t, command, action, &slimcppb.RemoveSecretRequest{Group: name}, client.RemoveSecret, text, name)
-	} else {
+		return submitAndPrint(t, command, action, &slimcppb.RemoveSecretRequest{Group: name}, client.RemoveSecret, text, name)
+	}
+	before, err := t.fetchGroups(command, action, word)
+	if err == nil {
 		err = submitAndPrint(t, command, action, &controlplanepb.RemoveDomainRequest{DomainName: name}, word.remove, text, name)
 	}
-	if err == nil && !slices.Contains(mapSlice(before, (*controlplanepb.DomainEntry).GetDomainName), name) { // The group had neither a node nor a secret.
+	if err == nil && !slices.Contains(mapSlice(before, (*controlplanepb.DomainEntry).GetDomainName), name) { // Upstream's call takes any name.
 		warn(command, word.singular+" '"+printable(name)+"' was not there")
 	}
 	return err
@@ -139,29 +141,45 @@ func (t *commandTree) groupListing(word groupTermAndRPCs) listing {
 }
 
 func (t *commandTree) listGroups(command *cobra.Command, word groupTermAndRPCs) error {
-	var statuses map[string]groupStatus
-	var err error
-	if t.vocabulary.isSlimCP && (t.format.isHumanReadable() || t.sortBy != "") {
-		if statuses, err = t.fetchGroupStatuses(command); err != nil {
-			return err
-		}
-	}
-	entries, err := t.fetchGroups(command, "list "+word.singular+"s", word)
+	var groups []*slimcppb.GroupRow
+	request := &controlplanepb.ListDomainsRequest{}
+	err := t.readRows(command, "list "+word.singular+"s", func(ctx context.Context, c client) (err error) {
+		groups, err = receiveAll(c.ListGroupRows(ctx, request))
+		return err
+	}, func(ctx context.Context, c client) error {
+		answer, err := word.list(c, ctx, request)
+		groups = mapSlice(answer.GetDomains(), func(entry *controlplanepb.DomainEntry) *slimcppb.GroupRow {
+			return &slimcppb.GroupRow{Entry: entry, State: "UNKNOWN", NodeCount: uint32(len(entry.GetNodes()))}
+		})
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	entries = filterSlice(entries, func(entry *controlplanepb.DomainEntry) bool {
-		return t.groupFilter == "" || entry.GetDomainName() == t.groupFilter
-	})
 	list := t.groupListing(word)
-	list.heading = countText(len(entries), word.singular)
-	for _, entry := range entries {
-		nodes := entry.GetNodes()
-		cells := []string{entry.GetDomainName(), t.wordsCell(nodes, "(no nodes connected)"), strconv.Itoa(len(nodes))}
-		if t.vocabulary.isSlimCP {
-			cells = append(cells, statuses[entry.GetDomainName()].String())
+	for _, group := range groups {
+		entry := group.GetEntry()
+		if t.groupFilter != "" && entry.GetDomainName() != t.groupFilter {
+			continue
 		}
-		list.add(entry, cells...)
+		cells := []string{entry.GetDomainName(), t.wordsCell(entry.GetNodes(), "(no nodes connected)"), strconv.Itoa(len(entry.GetNodes()))}
+		if t.vocabulary.isSlimCP {
+			cells = append(cells, groupStateText(group))
+		}
+		list.add(t.withRow(entry, group), cells...)
 	}
+	list.heading = countText(len(list.items), word.singular)
 	return t.print(command, list)
+}
+
+// groupStateText returns a group's state, and in parentheses what it lacks.
+func groupStateText(group *slimcppb.GroupRow) string {
+	var marks []string
+	if group.GetState() == rows.Connected && group.GetConnectedNodes() < group.GetNodeCount() {
+		marks = append(marks, fmt.Sprintf("%d of %d", group.GetConnectedNodes(), group.GetNodeCount()))
+	}
+	if rows.IsIsolated(group) {
+		marks = append(marks, fmt.Sprintf("0 of %d links", group.GetWantedLinks()))
+	}
+	return withMarks(strings.ReplaceAll(group.GetState(), "_", " "), marks)
 }

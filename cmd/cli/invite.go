@@ -175,7 +175,9 @@ func (t *commandTree) invite(command *cobra.Command, line *slimcppb.InvitationLi
 		heading := fmt.Sprintf("Invitation %s for group %s serves one site until %s", id, line.GetGroup(), nanosText(expires))
 		fmt.Fprint(command.ErrOrStderr(), t.displayText(command.ErrOrStderr(), indented(heading, notes))+indented("", links)[1:])
 	}
-	return Print(command, text+"\n", map[string]any{"id": id, "group": line.GetGroup(), "invitation": text, "expires_unix_nanos": expires, "commands": links}, id)
+	return Print(command, text+"\n", map[string]any{
+		"id": id, "group": line.GetGroup(), "invitation": text, "expires_unix_nanos": expires, "commands": links, "changed": true,
+	}, id)
 }
 
 var shellSafeWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)

@@ -45,6 +45,8 @@ type groupJoin struct {
 	// keptEdits is true if edited files were kept, so that the flags have had no effect.
 	keptEdits       bool
 	warnings, notes []string
+	// changed is true if the run has written a file of the site.
+	changed bool
 }
 
 func (t *commandTree) joinGroupCommand() *cobra.Command {
@@ -247,6 +249,7 @@ func (j *groupJoin) writeSiteFiles() error {
 	if err != nil {
 		return err
 	}
+	j.changed = outcome.Wrote // The first run with an invitation always writes its secret.
 	if j.keptEdits = len(outcome.Edited) > 0; j.keptEdits {
 		j.warnf("the settings stay as they are, since these files are from an older version or were edited: %s; --force replaces them",
 			strings.Join(outcome.Edited, ", "))

@@ -29,7 +29,7 @@ func (j *groupJoin) print(command *cobra.Command) error {
 	if j.Service != nil {
 		heading = "Start its node, as root:"
 	}
-	document := map[string]any{"group": j.Group, "dir": j.Dir, "commands": commands}
+	document := map[string]any{"group": j.Group, "dir": j.Dir, "commands": commands, "changed": j.changed}
 	if j.LowLatency && !j.keptEdits {
 		text += j.socketHint()
 		document["socket"] = j.SocketEndpoint()

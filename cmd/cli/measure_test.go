@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func TestWidthsOfColumns(t *testing.T) {
@@ -24,7 +24,10 @@ func TestWidthsOfColumns(t *testing.T) {
 		"the subject keeps more":          {listing{subjectColumn: "A"}, fit, []string{word(80), word(80)}, []int{64, 32}, true},
 		"a wide list cuts no word":        {listing{listColumns: "A"}, tableStyle{wide: true}, []string{word(50) + " y", "z"}, []int{50, 1}, false},
 	} {
-		if got, cut := c.list.columnWidths([][]string{{"A", "B"}, c.cells}, c.style); !slices.Equal(got, c.want) || cut != c.cut {
+		c.list.columns = "A B"
+		table := newTableEncoder(c.list, c.style)
+		must.Value(table.appendItem(nil, listItem{rows: [][]string{c.cells}}))
+		if got, cut := table.fitColumns(c.list, table.columns); !slices.Equal(got, c.want) || cut != c.cut {
 			t.Errorf("%s: got %v, cut %v; want %v, cut %v", name, got, cut, c.want, c.cut)
 		}
 	}
@@ -37,7 +40,7 @@ func TestOnlyAWatchedTableHasWholeTimes(t *testing.T) {
 	list.add(nil, at)
 	for watch, want := range map[bool]int{false: 0, true: 2} {
 		commands := &commandTree{vocabulary: SlimCP.vocabulary(), format: formatTable, watch: watch}
-		if got := list.table(commands.tableStyle(&cobra.Command{})); strings.Count(got, at) != want {
+		if got := printedBy(t, commands, list); strings.Count(got, at) != want {
 			t.Errorf("with watch %v:\n%s", watch, got)
 		}
 	}

@@ -25,7 +25,7 @@ func (t *commandTree) checkFilter(command *cobra.Command, action string, filter 
 	if filter.origin == "" && filter.target == "" {
 		return nil
 	}
-	nodes, _, err := t.fetchNodes(command, action)
+	nodes, err := t.fetchNodes(command, action)
 	if err != nil {
 		return err
 	}

@@ -57,12 +57,12 @@ func TestFiltersOfUnknownNodes(t *testing.T) {
 	}
 }
 
-// To remove what is not there is no error, and to misspell it should not look like
+// In slimctl, to remove what is not there is no error, and to misspell it should not look like
 // success.
 func TestRemovingAnUnknownGroupWarns(t *testing.T) {
 	isolate(t)
 	address := serve(t, &stub{})
-	got := run(t, Options{}, "group", "remove", "Alpha", "--server", address)
+	got := run(t, Options{Dialect: Slimctl}, "c", "group", "remove", "Alpha", "--server", address)
 	if got.code != ExitDone || got.stderr != "Warning: group 'Alpha' was not there\n" {
 		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
 	}

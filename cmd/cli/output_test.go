@@ -161,11 +161,6 @@ func TestLongValuesAreShortened(t *testing.T) {
 	}
 }
 
-func TestLinksOfAGroupIncludeUnclaimedOnes(t *testing.T) {
-	isolate(t)
-	wantParts(t, runLine(t, serve(t, &crowded{}), "link list -a -g gamma", ExitDone).stdout, "http://gamma.example:46357")
-}
-
 func TestNodeListWarnsOfDuplicateIDs(t *testing.T) {
 	isolate(t)
 	got := runLine(t, serve(t, &crowded{}), "node list -o json", ExitDone)

@@ -57,7 +57,7 @@ func TestContextsThatAreAddedAtOnceAllStay(t *testing.T) {
 	var adding sync.WaitGroup
 	for i := range 12 {
 		adding.Go(func() {
-			if err := changeContexts(t.Context(), func(file *contextsFile) error {
+			if _, err := changeContexts(t.Context(), func(file *contextsFile) error {
 				file.Contexts[fmt.Sprint("c", i)] = savedContext{Server: "127.0.0.1:1"}
 				return nil
 			}); err != nil {

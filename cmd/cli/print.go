@@ -117,14 +117,14 @@ func (t *commandTree) displayText(out io.Writer, text string) string {
 // printMessage writes a protobuf response of the control plane in the format of --output: as the given
 // text, as a document, or as names.
 func (t *commandTree) printMessage(command *cobra.Command, text string, message proto.Message, names ...string) error {
-	return writeOutput(command, t.displayText(command.OutOrStdout(), text), t.format.document(message), names)
+	return writeOutput(command, t.displayText(command.OutOrStdout(), text), t.format.document(t.withChanged(message)), names)
 }
 
 // printVerdict prints a response. Its text form is a heading, green if good is true and otherwise red,
 // followed by indented lines.
 func (t *commandTree) printVerdict(command *cobra.Command, good bool, heading string, lines []string, message proto.Message, names ...string) error {
 	heading = paletteOf(command.OutOrStdout()).paint(verdictColour(good), t.displayText(command.OutOrStdout(), printable(heading)))
-	return writeOutput(command, heading+t.displayText(command.OutOrStdout(), indented("", lines)), t.format.document(message), names)
+	return writeOutput(command, heading+t.displayText(command.OutOrStdout(), indented("", lines)), t.format.document(t.withChanged(message)), names)
 }
 
 // printable escapes characters that are invisible or change how other text is shown: control
@@ -147,6 +147,9 @@ func printable(text string) string {
 }
 
 func isHidden(r rune) bool {
+	if r < utf8.RuneSelf {
+		return r < ' ' || r > '~'
+	}
 	return !unicode.IsPrint(r) || unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
+	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -79,7 +80,7 @@ func (t *commandTree) fetchState(command *cobra.Command, action string) (*fsm.Vi
 // schemaRemedy says how a cluster gets to a newer schema. Finalizing helps only if all replicas know it.
 func schemaRemedy(now *slimcppb.ClusterStatusResponse, schema uint32) string {
 	isTooOld := func(replica *slimcppb.ReplicaStatus) bool {
-		return hasAnswered(replica) && replica.GetSchema() < schema
+		return rows.HasAnswered(replica) && replica.GetSchema() < schema
 	}
 	if slices.ContainsFunc(now.GetReplicas(), isTooOld) {
 		return "its replicas do not know that schema: upgrade them and finalize, or restore a snapshot from before the upgrade"

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -57,23 +59,13 @@ func (t *commandTree) checkGroup(command *cobra.Command) error {
 	return err
 }
 
-// sort puts the items into the order that the value of --sort asks for.
-func (l listing) sort(by string) error {
-	if by == "" {
-		return nil
-	}
+// sortColumn returns the index of the column that the value of --sort names, or -1 if that is empty.
+func (l listing) sortColumn(by string) (column int, descending bool, err error) {
 	name, descending := strings.CutPrefix(by, "-")
-	column := slices.Index(l.sortKeys(), strings.ToLower(name))
-	if column < 0 {
-		return usageErrorf("--%s %q: accepted are %s", sortFlag, by, strings.Join(l.sortKeys(), ", "))
+	if column = slices.Index(l.sortKeys(), strings.ToLower(name)); column < 0 && by != "" {
+		err = usageErrorf("--%s %q: accepted are %s", sortFlag, by, strings.Join(l.sortKeys(), ", "))
 	}
-	slices.SortStableFunc(l.items, func(a, b listItem) int {
-		if descending {
-			a, b = b, a
-		}
-		return compareNaturally(sortValue(a.rows[0][column]), sortValue(b.rows[0][column]))
-	})
-	return nil
+	return column, descending, err
 }
 
 // sortValue returns the sort key of a cell. The placeholder for an unknown value sorts before all other values.
@@ -98,4 +90,23 @@ func compareNaturally(a, b string) int {
 		a, b = a[i:], b[j:]
 	}
 	return cmp.Compare(a, b)
+}
+
+// hiddenCounts counts, by status, the rows that a list shows only with --all.
+type hiddenCounts map[string]int
+
+// shows reports whether a row of this status is listed, and counts it if not.
+func (h hiddenCounts) shows(filter filterFlags, status string) bool {
+	if filter.all || status == "APPLIED" {
+		return true
+	}
+	h[status]++
+	return false
+}
+
+// String returns the counts, as in "1 failed, 2 pending".
+func (h hiddenCounts) String() string {
+	return strings.Join(mapSlice(slices.Sorted(maps.Keys(h)), func(status string) string {
+		return fmt.Sprintf("%d %s", h[status], strings.ToLower(status))
+	}), ", ")
 }

@@ -30,6 +30,8 @@ type endpoint struct {
 	timeoutGiven bool
 	// isDefault is true if no flag, variable, file or context names a server.
 	isDefault bool
+	// deniedLocalSocket is true if this machine has a replica whose socket the user may not open.
+	deniedLocalSocket bool
 }
 
 // serverPool sends calls to the first available of several endpoints. It is not safe for concurrent use.

@@ -241,6 +241,7 @@ func (t *commandTree) restoreSnapshot(command *cobra.Command, file checkedSnapsh
 		}
 		return err
 	}
+	t.report.changed.Store(new(true)) // Every restore begins a new generation.
 	return t.printSnapshot(command, path, "Restored "+file.name()+", the state is now", withWarnings(answer.GetInfo(), access))
 }
 

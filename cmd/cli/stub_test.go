@@ -6,6 +6,7 @@ import (
 	"context"
 	"math"
 	"net"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -293,14 +294,6 @@ func (s *stub) RemoveSecret(ctx context.Context, request *slimcppb.RemoveSecretR
 	return &slimcppb.SiteChange{}, s.note(ctx, "RemoveSecret", request)
 }
 
-func (*stub) ListSidecars(*slimcppb.ListSidecarsRequest, grpc.ServerStreamingServer[slimcppb.SidecarEntry]) error {
-	return nil
-}
-
-func (*stub) ListTraffic(*slimcppb.ListTrafficRequest, grpc.ServerStreamingServer[slimcppb.LinkTraffic]) error {
-	return nil
-}
-
 func (s *stub) AddGroup(ctx context.Context, request *controlplanepb.AddDomainRequest) (*controlplanepb.AddDomainResponse, error) {
 	return &controlplanepb.AddDomainResponse{}, s.note(ctx, "AddGroup", request)
 }
@@ -399,11 +392,8 @@ func serveUntil(t *testing.T, s services, options ...grpc.ServerOption) (string,
 	if access, ok := s.(slimcppb.AccessServiceServer); ok {
 		slimcppb.RegisterAccessServiceServer(server, access)
 	}
-	if traffic, ok := s.(slimcppb.TrafficServiceServer); ok {
-		slimcppb.RegisterTrafficServiceServer(server, traffic)
-	}
-	if sidecars, ok := s.(slimcppb.SidecarListServiceServer); ok {
-		slimcppb.RegisterSidecarListServiceServer(server, sidecars)
+	if lists, ok := s.(slimcppb.RowServiceServer); ok {
+		slimcppb.RegisterRowServiceServer(server, lists)
 	}
 	stopped := make(chan struct{})
 	go func() {
@@ -433,6 +423,7 @@ func listen(t *testing.T) net.Listener {
 // variables that the commands read. It returns the home.
 func isolate(t *testing.T) string {
 	t.Helper()
+	localSocket = filepath.Join(t.TempDir(), "none.sock")
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("TMPDIR", t.TempDir()) // A command would find the user's own dev cluster there.

@@ -1,85 +1,24 @@
 package cli
 
 import (
-	"cmp"
-	"fmt"
+	"bytes"
+	"encoding/binary"
+	"io"
+	"iter"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 )
 
 const (
-	// listWidth is the width, in characters, to which a cell with a list of words is limited.
-	listWidth = 40
 	// proseWidth is the minimum width of a cell with a sentence, as long as other cells can still be wrapped.
 	proseWidth = 24
 	// cellGap is printed before each cell.
 	cellGap = "  "
-	// emptyCell is the text of a cell that is known to be empty, in columns where "-" means unknown.
-	emptyCell = "nothing"
+	// maxKnownCells bounds the cells of which a table remembers the printed form.
+	maxKnownCells = 1 << 15
 )
-
-// listing is the result of a list command, which can be printed as a table or as a document. Each field
-// for columns is a string of column names, separated by spaces.
-type listing struct {
-	// documentKey is the key of the list in the JSON or YAML document.
-	documentKey string
-	columns     string
-	// wideColumns are the columns that slim-cp shows only with -o wide. upstreamWideColumns are the
-	// same for slimctl.
-	wideColumns, upstreamWideColumns string
-	// sparseColumns are hidden without -o wide if none of their cells has a value.
-	sparseColumns string
-	// listColumns are the columns with lists of words, which are wrapped even with -o wide.
-	listColumns string
-	// subjectColumn is the column that identifies a row, such as NODE_ID, and whose cells users copy.
-	// When columns must be cut, it keeps twice the width of the other columns.
-	subjectColumn string
-
-	heading string
-	// footer has explanatory lines that are printed below the rows.
-	footer []string
-	items  []listItem
-}
-
-// listItem is one entry of a listing. Its cells are not abbreviated, so that they sort correctly.
-type listItem struct {
-	rows [][]string
-	// name is what -o name prints for the item.
-	name string
-	// entry is the item in JSON or YAML output: a protobuf message, or a document of maps, lists and scalars.
-	entry any
-}
-
-// add appends an item with one row, and returns it. The item's name is its first cell.
-func (l *listing) add(entry any, cells ...string) *listItem {
-	l.items = append(l.items, listItem{rows: [][]string{cells}, name: cells[0], entry: entry})
-	return &l.items[len(l.items)-1]
-}
-
-// print writes a listing in the chosen order and format.
-func (t *commandTree) print(command *cobra.Command, list listing) error {
-	err := list.sort(t.sortBy)
-	if err == nil && len(list.items) == 0 {
-		err = t.checkGroup(command)
-	}
-	switch {
-	case err != nil:
-		return err
-	case t.format.isHumanReadable():
-		return writeOutput(command, list.table(t.tableStyle(command)), nil, nil)
-	case t.format == formatName:
-		return writeOutput(command, "", nil, mapSlice(list.items, func(each listItem) string { return each.name }))
-	}
-	return writeOutput(command, "", map[string]any{list.documentKey: mapSlice(list.items, func(each listItem) any {
-		if message, ok := each.entry.(proto.Message); ok {
-			return t.format.document(message)
-		}
-		return each.entry
-	})}, nil)
-}
 
 // tableStyle has the layout options of a table.
 type tableStyle struct {
@@ -102,99 +41,156 @@ func (t *commandTree) tableStyle(command *cobra.Command) tableStyle {
 	return tableStyle{wide: t.format == formatWide, fitToWidth: t.format == formatTable && !t.watch, colours: paletteOf(command.OutOrStdout())}
 }
 
-// table formats the listing as text: a heading, a blank line, the column names, a horizontal line and
-// the rows. An empty listing gives only the heading and the blank line.
-func (l listing) table(style tableStyle) string {
-	heading, footer := printableLines(l.heading), strings.Join(mapSlice(l.footer, printable), "\n")
-	if style.fitToWidth {
-		heading, footer = fitLines(heading), fitLines(footer)
-	}
-	if len(l.items) == 0 {
-		return heading + "\n\n"
-	}
-	rows := l.visibleRows(style)
-	widths, cut := l.columnWidths(rows, style)
-	var text strings.Builder
-	text.WriteString(heading + "\n")
-	if cut {
-		text.WriteString("Long values are shortened; -o wide shows them in full\n")
-	}
-	rule := rowWidth(widths)
-	if !style.upstreamLayout {
-		rule -= len(cellGap)
-	}
-	text.WriteString("\n" + style.formatRow(rows[0], widths, func(int) colour { return bold }) + cellGap + strings.Repeat("-", rule) + "\n")
-	for _, row := range rows[1:] {
-		text.WriteString(style.formatRow(row, widths, func(i int) colour { return cellColour(rows[0][i], row[i]) }))
-	}
-	if footer != "" {
-		text.WriteString("\n" + footer + "\n")
-	}
-	return text.String()
+// tableEncoder is the format of tables. It encodes a row as its printable cells, each after its length,
+// and measures the columns meanwhile.
+type tableEncoder struct {
+	style   tableStyle
+	columns []*tableColumn // those that the style may show
+	// known has the printed form of cells, since a long list repeats them.
+	known map[string]printedCell
+}
+
+type tableColumn struct {
+	name               string
+	index              int // among the cells of an item
+	width, longestWord int
+	// hidden is true for a sparse column until one of its cells has a value.
+	hidden bool
+}
+
+type printedCell struct {
+	text               string
+	width, longestWord int
 }
 
 func isWordIn(column, columns string) bool { return slices.Contains(strings.Fields(columns), column) }
 
-// visibleRows returns the printable cells of the columns that a style shows. The first row has the column names.
-func (l listing) visibleRows(style tableStyle) [][]string {
-	rows, wide := [][]string{strings.Fields(l.columns)}, l.wideColumns
+func newTableEncoder(list listing, style tableStyle) *tableEncoder {
+	e, wide := &tableEncoder{style: style, known: map[string]printedCell{}}, list.wideColumns
 	if style.upstreamLayout {
-		wide = l.upstreamWideColumns
+		wide = list.upstreamWideColumns
 	}
-	for _, each := range l.items {
-		rows = append(rows, each.rows...)
-	}
-	shown := make([][]string, len(rows))
-	for i, column := range rows[0] {
-		hasValue := func(row []string) bool { return row[i] != absent && row[i] != emptyCell }
-		if !style.wide && (isWordIn(column, wide) || isWordIn(column, l.sparseColumns) && !slices.ContainsFunc(rows[1:], hasValue)) {
-			continue
-		}
-		for at, row := range rows {
-			cell := printable(row[i])
-			if style.fitToWidth {
-				cell = abbreviate(cell)
-			}
-			shown[at] = append(shown[at], cell)
+	for i, name := range strings.Fields(list.columns) {
+		if style.wide || !isWordIn(name, wide) {
+			hidden := !style.wide && isWordIn(name, list.sparseColumns)
+			e.columns = append(e.columns, &tableColumn{name: name, index: i, width: len(name), longestWord: len(name), hidden: hidden})
 		}
 	}
-	return shown
+	return e
 }
 
-// columnWidths returns the widths of the columns, and whether a word is longer than its column. A table
-// that is too wide first wraps its lists and sentences, and only then cuts names.
-func (l listing) columnWidths(rows [][]string, style tableStyle) (widths []int, cut bool) {
-	widths = make([]int, len(rows[0]))
-	longestWord := slices.Clone(widths)
-	for i, column := range rows[0] {
-		for _, row := range rows {
-			if widths[i] = max(widths[i], runeCount(row[i])); style.upstreamLayout {
-				widths[i] = max(widths[i], len(row[i]))
-			}
-			for word := range strings.SplitSeq(row[i], " ") {
-				longestWord[i] = max(longestWord[i], runeCount(word))
-			}
-		}
-		if style.fitToWidth {
-			widths[i] = min(widths[i], lineWidth)
-		} else if !style.upstreamLayout && isWordIn(column, l.listColumns) {
-			widths[i] = min(widths[i], max(listWidth, longestWord[i]))
+func (e *tableEncoder) appendItem(to []byte, item listItem) ([]byte, error) {
+	for _, row := range item.rows {
+		for _, column := range e.columns {
+			cell := e.printed(row[column.index])
+			column.width, column.longestWord = max(column.width, cell.width), max(column.longestWord, cell.longestWord)
+			column.hidden = column.hidden && (cell.text == absent || cell.text == emptyCell)
+			to = append(binary.AppendUvarint(to, uint64(len(cell.text))), cell.text...)
 		}
 	}
-	for style.fitToWidth && rowWidth(widths) > lineWidth {
+	return to, nil
+}
+
+func (e *tableEncoder) printed(text string) printedCell {
+	if cell, ok := e.known[text]; ok {
+		return cell
+	}
+	cell := printedCell{text: printable(text)}
+	if e.style.fitToWidth {
+		cell.text = abbreviate(cell.text)
+	}
+	if cell.width = runeCount(cell.text); e.style.upstreamLayout {
+		cell.width = len(cell.text)
+	}
+	for word := range strings.SplitSeq(cell.text, " ") {
+		cell.longestWord = max(cell.longestWord, runeCount(word))
+	}
+	if len(e.known) < maxKnownCells {
+		e.known[text] = cell
+	}
+	return cell
+}
+
+// write prints a heading, a blank line, the column names, a horizontal line and the rows. An empty list
+// gives only the heading and the blank line.
+func (e *tableEncoder) write(out io.Writer, list listing, count int, encoded iter.Seq[[]byte]) error {
+	heading, footer := printableLines(list.heading), strings.Join(mapSlice(list.footer, printable), "\n")
+	if e.style.fitToWidth {
+		heading, footer = fitLines(heading), fitLines(footer)
+	}
+	if count == 0 {
+		_, err := io.WriteString(out, heading+"\n\n")
+		return err
+	}
+	shown := filterSlice(e.columns, func(column *tableColumn) bool { return !column.hidden })
+	names := mapSlice(shown, func(column *tableColumn) string { return column.name })
+	widths, cut := e.fitColumns(list, shown)
+	if cut {
+		heading += "\nLong values are shortened; -o wide shows them in full"
+	}
+	rule := rowWidth(widths)
+	if !e.style.upstreamLayout {
+		rule -= len(cellGap)
+	}
+	text := e.style.appendRow([]byte(heading+"\n\n"), names, widths, func(int) colour { return bold })
+	text = append(text, cellGap+strings.Repeat("-", rule)+"\n"...)
+	var cells []string
+	for block := range encoded {
+		for rest := string(block); rest != ""; {
+			cells, rest = e.cutRow(cells[:0], rest)
+			text = e.style.appendRow(text, cells, widths, func(i int) colour { return cellColour(names[i], cells[i]) })
+		}
+		if _, err := out.Write(text); err != nil {
+			return err
+		}
+		text = text[:0]
+	}
+	if footer == "" {
+		return nil
+	}
+	_, err := io.WriteString(out, "\n"+footer+"\n")
+	return err
+}
+
+// cutRow appends the shown cells of the first encoded row, and returns the remaining rows.
+func (e *tableEncoder) cutRow(cells []string, rows string) (_ []string, rest string) {
+	for _, column := range e.columns {
+		length, start := binary.Uvarint([]byte(rows[:min(len(rows), binary.MaxVarintLen64)]))
+		end := start + int(length)
+		if !column.hidden {
+			cells = append(cells, rows[start:end])
+		}
+		rows = rows[end:]
+	}
+	return cells, rows
+}
+
+// fitColumns returns the widths of the columns, and whether a word is longer than its column. A table
+// that is too wide first wraps its lists and sentences, and only then cuts names.
+func (e *tableEncoder) fitColumns(list listing, columns []*tableColumn) (widths []int, cut bool) {
+	widths = mapSlice(columns, func(column *tableColumn) int {
+		switch {
+		case e.style.fitToWidth:
+			return min(column.width, lineWidth)
+		case !e.style.upstreamLayout && isWordIn(column.name, list.listColumns):
+			return min(column.width, max(listWidth, column.longestWord))
+		}
+		return column.width
+	})
+	for e.style.fitToWidth && rowWidth(widths) > lineWidth {
 		spare := slices.Clone(widths)
 		for i := range spare {
-			spare[i] -= max(longestWord[i], proseWidth)
+			spare[i] -= max(columns[i].longestWord, proseWidth)
 		}
 		if slices.Max(spare) <= 0 {
 			copy(spare, widths)
-			if at := slices.Index(rows[0], l.subjectColumn); at >= 0 {
+			if at := slices.IndexFunc(columns, func(column *tableColumn) bool { return column.name == list.subjectColumn }); at >= 0 {
 				spare[at] /= 2
 			}
 		}
 		at := slices.Index(spare, slices.Max(spare))
 		widths[at]--
-		cut = cut || widths[at] < longestWord[at]
+		cut = cut || widths[at] < columns[at].longestWord
 	}
 	return widths, cut
 }
@@ -207,42 +203,42 @@ func rowWidth(widths []int) int {
 	return total
 }
 
-// formatRow formats one row of a table, in as many lines as its tallest wrapped cell needs.
-func (s tableStyle) formatRow(cells []string, widths []int, colourOf func(column int) colour) string {
-	lines, height := make([][]string, len(cells)), 0
+// appendRow appends one row of a table, in as many lines as its tallest wrapped cell needs.
+func (s tableStyle) appendRow(to []byte, cells []string, widths []int, colourOf func(column int) colour) []byte {
+	fits := true
 	for i, cell := range cells {
-		lines[i] = wrap(cell, widths[i], "")
-		height = max(height, len(lines[i]))
+		fits = fits && (len(cell) <= widths[i] || runeCount(cell) <= widths[i])
 	}
-	var text strings.Builder
+	if fits {
+		return s.appendLine(to, cells, widths, colourOf)
+	}
+	wrapped, height := make([][]string, len(cells)), 0
+	for i, cell := range cells {
+		wrapped[i] = wrap(cell, widths[i], "")
+		height = max(height, len(wrapped[i]))
+	}
 	for at := range height {
-		line := ""
-		for i, columnWidth := range widths {
-			cell := ""
-			if at < len(lines[i]) {
-				cell = elideMiddle(lines[i][at], columnWidth)
+		line := make([]string, len(cells))
+		for i, parts := range wrapped {
+			if at < len(parts) {
+				line[i] = elideMiddle(parts[at], widths[i])
 			}
-			line += cellGap + s.colours.paint(colourOf(i), cell) + strings.Repeat(" ", columnWidth-runeCount(cell))
 		}
-		if !s.upstreamLayout {
-			line = strings.TrimRight(line, " ")
-		}
-		text.WriteString(line + "\n")
+		to = s.appendLine(to, line, widths, colourOf)
 	}
-	return text.String()
+	return to
 }
 
-// wordsCell returns a cell with the first few words and the count of the remaining ones. In verbose
-// output and in slimctl it lists all words, as upstream's tables do.
-func (t *commandTree) wordsCell(words []string, none string) string {
-	const comma = ", "
-	for i, used := 0, 0; i < len(words) && t.vocabulary.isSlimCP && !t.isVerbose(); i++ {
-		if used += runeCount(words[i] + comma); i > 0 && used > listWidth {
-			return fmt.Sprintf("%s and %d more", strings.Join(words[:i], comma), len(words)-i)
+func (s tableStyle) appendLine(to []byte, cells []string, widths []int, colourOf func(column int) colour) []byte {
+	start := len(to)
+	for i, cell := range cells {
+		to = append(append(to, cellGap...), s.colours.paint(colourOf(i), cell)...)
+		for range widths[i] - runeCount(cell) {
+			to = append(to, ' ')
 		}
 	}
-	return cmp.Or(strings.Join(words, comma), none)
+	if !s.upstreamLayout {
+		to = to[:start+len(bytes.TrimRight(to[start:], " "))]
+	}
+	return append(to, '\n')
 }
-
-// isVerbose reports whether the output is verbose (--verbose or -o wide), so that nothing is summarised.
-func (t *commandTree) isVerbose() bool { return t.verbose || t.format == formatWide }

@@ -70,7 +70,7 @@ func cellColour(column, cell string) colour {
 	switch state, _, _ := strings.Cut(cell, " "); state {
 	case "CONNECTED", "APPLIED", "healthy", "yes", "done":
 		return green
-	case "PENDING", "DELETED":
+	case "PENDING", "CONNECTING", "DELETED":
 		return yellow
 	}
 	return red

@@ -94,6 +94,7 @@ type commandTree struct {
 	defaultServer       string
 	connection          connectionFlags
 	dev                 devFallback
+	report              changeReport
 	format              format
 	allowStale          bool
 	watch               bool
@@ -130,6 +131,9 @@ func (t *commandTree) connectServers(command *cobra.Command, limit time.Duration
 	var fresh staleReadInfo
 	if t.allowStale {
 		ctx, options = staleContext(ctx), append(options, grpc.WithStatsHandler(statsObserver(fresh.record)))
+	}
+	if t.vocabulary.isSlimCP {
+		options = append(options, grpc.WithStatsHandler(statsObserver(t.report.record)))
 	}
 	servers := newServerPool(endpoints, limit, options...)
 	defer servers.close()

@@ -77,7 +77,7 @@ func recoveryDocument(recovery cluster.Recovery, options cluster.RecoverOptions)
 		members = append(members, map[string]any{"replica_id": member.ReplicaID, "address": member.Address, "voter": member.Voter})
 	}
 	return map[string]any{
-		"recovered": !options.DryRun, "replica_id": recovery.ReplicaID, "cluster_id": recovery.ClusterID, "former_members": members,
+		"recovered": !options.DryRun, "changed": !options.DryRun, "replica_id": recovery.ReplicaID, "cluster_id": recovery.ClusterID, "former_members": members,
 		"may_return": append([]string{}, recovery.MayReturn...),
 		"last_index": recovery.LastIndex, "cut_entries": recovery.Cut, "cut_message": recovery.CutReason,
 		"generation": recovery.State.Generation, "index": recovery.State.Index, "backup": recovery.Backup,

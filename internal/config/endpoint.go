@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"strconv"
@@ -84,4 +85,16 @@ func (e Endpoint) canonicalKey() (string, bool) {
 		return netip.AddrPortFrom(address.Unmap(), uint16(number)).String(), true
 	}
 	return net.JoinHostPort(strings.ToLower(host), strconv.FormatUint(number, 10)), true
+}
+
+// unixEndpoint decodes the endpoint of a Unix socket into its path.
+func unixEndpoint(to *string) func(value) {
+	return func(v value) {
+		text, _ := v.text()
+		if endpoint, ok := parseEndpoint(text); ok && endpoint.Network == "unix" {
+			*to = endpoint.Address
+		} else {
+			v.fail(fmt.Sprintf("value %s: accepted: unix:///PATH", v.quotedSource()))
+		}
+	}
 }

@@ -16,7 +16,7 @@ import (
 
 // ownPaths are the sections and keys that upstream's control plane does not have.
 var ownPaths = []string{
-	"admin", "audit", "cluster", "encryption", "guard", "limits", "names", "sessions",
+	"admin", "audit", "cluster", "encryption", "guard", "limits", "local_socket", "names", "sessions",
 	"northbound.roles", "northbound.allow_anonymous_admin",
 	"northbound.proxies", "northbound.proxy_protocol", "southbound.proxies", "southbound.proxy_protocol",
 	"enforce_node_connection.groups", "enforce_node_connection.test_dials", "tracing.format",

@@ -27,6 +27,7 @@ func (v value) decodeConfig(c *Config) {
 		"audit":                   optional(c.Audit.decode),
 		"encryption":              encryptionKeys(&c.EncryptionKeys),
 		"admin":                   optional(c.Admin.decode),
+		"local_socket":            optional(unixEndpoint(&c.LocalSocket)),
 	}
 	v.topLevel = v.readObject()
 	found := v.decodeMap(sections)

@@ -4,18 +4,20 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound"
-	"github.com/slim-cp/slim-cp/northbound/watch"
+	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -45,21 +47,20 @@ type API struct {
 }
 
 // NewAPI returns the API of one replica. The node pages and the event list work only if service also
-// implements slimcppb.FleetServiceServer, as northbound.Service does. The third parameter is ignored.
-func NewAPI(service slimcppb.ClusterServiceServer, store *fsm.Store, _ *watch.History) *API {
+// implements slimcppb.FleetServiceServer, as northbound.Service does.
+func NewAPI(service slimcppb.ClusterServiceServer, store *fsm.Store) *API {
 	api := &API{service: service, store: store, fleet: slimcppb.UnimplementedFleetServiceServer{}}
 	api.diagnoser = diagnosisSourceOf(service, store)
 	if fleet, ok := service.(slimcppb.FleetServiceServer); ok {
 		api.fleet = fleet
 	}
-	// ClusterStatus queries the other replicas over the network. It has its own semaphore, so that a
-	// dead replica does not delay the console's other queries.
-	api.Handle("/cluster", queryHandler(make(querySemaphore, 1), func(ctx context.Context, _ url.Values) (any, error) {
-		return service.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
-	}))
-	state := make(querySemaphore, 1)
+	// These two say on every page whether all is well, so no other query may delay them. ClusterStatus
+	// only waits for the other replicas, and needs no pause.
+	api.Handle("/cluster", queryHandler(newQuerySemaphore(false), api.cluster))
+	api.Handle("/status", queryHandler(newQuerySemaphore(true), api.status))
+	state := newQuerySemaphore(true)
 	for path, runQuery := range map[string]query{
-		"/status": api.status, "/explain": api.explain, "/help": troubleshootingQuery,
+		"/explain": api.explain, "/help": troubleshootingQuery,
 		"/map":   func(context.Context, url.Values) (any, error) { return newMap(api.latestView()), nil },
 		"/group": api.groupPage, "/node": api.nodePage, "/link": api.linkPage, "/name": api.servicePage,
 		"/groups": api.tableQuery((*table).addGroupRows), "/nodes": api.tableQuery((*table).addNodeRows), "/links": api.tableQuery((*table).addLinkRows),
@@ -85,6 +86,14 @@ func (api *API) tableQuery(fill func(*table)) query {
 		t.buildPage()
 		return t, t.err
 	}
+}
+
+func (api *API) cluster(ctx context.Context, _ url.Values) (any, error) {
+	response, err := api.service.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
+	if err == nil {
+		rows.CompleteCluster(response)
+	}
+	return response, err
 }
 
 func (api *API) status(ctx context.Context, arguments url.Values) (any, error) {
@@ -115,21 +124,34 @@ func (api *API) explain(ctx context.Context, a url.Values) (any, error) {
 }
 
 // querySemaphore lets one query run at a time.
-type querySemaphore chan struct{}
+type querySemaphore struct {
+	taken chan struct{}
+	// pauses is true if each query is followed by a pause as long as it took, which limits the queries to
+	// half a processor.
+	pauses bool
+}
+
+func newQuerySemaphore(pauses bool) querySemaphore {
+	return querySemaphore{make(chan struct{}, 1), pauses}
+}
 
 // run acquires the semaphore and calls do. It returns false if ctx ends or queueTimeout passes first.
-// The semaphore is released after a pause as long as do took, which limits the console to half a
-// processor.
 func (t querySemaphore) run(ctx context.Context, do func()) bool {
 	select {
-	case t <- struct{}{}:
+	case t.taken <- struct{}{}:
 	case <-time.After(queueTimeout):
 		return false
 	case <-ctx.Done():
 		return false
 	}
 	begun := time.Now()
-	defer func() { time.AfterFunc(time.Since(begun), func() { <-t }) }()
+	defer func() {
+		if t.pauses {
+			time.AfterFunc(time.Since(begun), func() { <-t.taken })
+		} else {
+			<-t.taken
+		}
+	}()
 	do()
 	return true
 }
@@ -138,6 +160,7 @@ func (t querySemaphore) run(ctx context.Context, do func()) bool {
 type cachedResponse struct {
 	rawQuery  string
 	createdAt time.Time
+	took      time.Duration
 	body      []byte
 	err       error
 }
@@ -153,11 +176,15 @@ func queryHandler(semaphore querySemaphore, runQuery query) http.Handler {
 				// that started it.
 				ctx, cancel := context.WithTimeout(northbound.Local(context.WithoutCancel(r.Context())), queryTimeout)
 				defer cancel()
+				begun := time.Now()
 				last.body, last.err = encodeResult(runQuery(ctx, r.URL.Query()))
-				last.rawQuery, last.createdAt = r.URL.RawQuery, time.Now()
+				last.rawQuery, last.createdAt, last.took = r.URL.RawQuery, time.Now(), time.Since(begun)
 			}
 			got = last
 		})
+		if semaphore.pauses { // The page asks less often for what costs more.
+			w.Header().Set("Server-Timing", fmt.Sprintf("query;dur=%d", got.took.Milliseconds()))
+		}
 		var missing *notFoundError
 		switch {
 		case !served:
@@ -165,6 +192,8 @@ func queryHandler(semaphore querySemaphore, runQuery query) http.Handler {
 		case errors.As(got.err, &missing):
 			body, _ := json.Marshal(missing) // cannot fail: it has only strings
 			writeJSON(w, http.StatusNotFound, body)
+		case status.Code(got.err) == codes.Unavailable:
+			http.Error(w, status.Convert(got.err).Message(), http.StatusServiceUnavailable)
 		case got.err != nil:
 			http.Error(w, status.Convert(got.err).Message(), http.StatusBadRequest)
 		default:

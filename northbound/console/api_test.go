@@ -20,7 +20,7 @@ import (
 func get[T any](t *testing.T, w *world.World, path string) (answer T) {
 	t.Helper()
 	response := httptest.NewRecorder()
-	console.NewAPI(nil, w.Store(), nil).ServeHTTP(response, httptest.NewRequest("GET", path, nil))
+	console.NewAPI(nil, w.Store()).ServeHTTP(response, httptest.NewRequest("GET", path, nil))
 	if err := json.Unmarshal(response.Body.Bytes(), &answer); err != nil {
 		t.Fatalf("%s: %v: %s", path, err, response.Body)
 	}
@@ -146,7 +146,7 @@ func TestMapShowsTrouble(t *testing.T) {
 			Pairs [][3]int
 		}](t, w, "/map"))
 		// 0: good, 1: waiting, 2: absent, 3: bad
-		if want := "{[{a 0} {b 1} {c 0} {d 3}] [[0 1 0] [0 2 3] [0 3 3]]}"; got != want {
+		if want := "{[{a 0} {b 1} {c 1} {d 3}] [[0 1 0] [0 2 3] [0 3 3]]}"; got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 		for path, want := range map[string]string{"/nodes": "DEPARTED", "/links": "FAILED"} {
@@ -159,7 +159,7 @@ func TestMapShowsTrouble(t *testing.T) {
 
 func TestAnswersAreFreshAndFitTheQuestion(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
-		api := console.NewAPI(nil, w.Store(), nil)
+		api := console.NewAPI(nil, w.Store())
 		finds := func(group string) bool {
 			response := httptest.NewRecorder()
 			api.ServeHTTP(response, httptest.NewRequest("GET", "/nodes?group="+group, nil))
@@ -208,7 +208,7 @@ func TestRefusedNodeHasAFindingAndAPage(t *testing.T) {
 		<-time.After(time.Second)
 		for path, want := range map[string]string{"/status": "node a/1 is evicted", "/node?node=a/1": "node a/1 is evicted until"} {
 			response := httptest.NewRecorder()
-			console.NewAPI(northbound.NewService(northbound.Options{Reader: readerOf{w}}), w.Store(), nil).ServeHTTP(response, httptest.NewRequest("GET", path, nil))
+			console.NewAPI(northbound.NewService(northbound.Options{Reader: readerOf{w}}), w.Store()).ServeHTTP(response, httptest.NewRequest("GET", path, nil))
 			if !strings.Contains(response.Body.String(), want) {
 				t.Errorf("%s answers %s", path, response.Body)
 			}
@@ -238,12 +238,12 @@ func TestGroupsAreDownOrCutOffAsInTheStatus(t *testing.T) {
 		}
 		hub.Kill()
 		<-time.After(14 * time.Second)
-		expect("a DOWN, b HEALTHY, x HEALTHY, y HEALTHY")
+		expect("a DOWN, b CONNECTED, x CONNECTED, y CONNECTED")
 		if got := get[struct{ State string }](t, w, "/group?group=a").State; got != "DOWN" {
 			t.Errorf("the hub's page says %s", got)
 		}
 		w.Isolate(site, true)
-		expect("a DOWN, b HEALTHY, x HEALTHY, y CUT_OFF")
+		expect("a DOWN, b CONNECTED, x CONNECTED, y CUT_OFF")
 	})
 }
 
@@ -269,7 +269,7 @@ func TestAHubWithoutPowerIsNeverCalledCutOff(t *testing.T) {
 			t.Errorf("the hub's page says %s", state)
 		}
 		response := httptest.NewRecorder()
-		api := console.NewAPI(northbound.NewService(northbound.Options{Reader: readerOf{w}}), w.Store(), nil)
+		api := console.NewAPI(northbound.NewService(northbound.Options{Reader: readerOf{w}}), w.Store())
 		api.ServeHTTP(response, httptest.NewRequest("GET", "/node?node=a/n", nil))
 		if !strings.Contains(response.Body.String(), `"mark":"down"`) {
 			t.Errorf("the node's page says %s", response.Body)

@@ -3,7 +3,7 @@
 //
 // The page polls every second instead of keeping a request open, since the admin listener allows few
 // connections. Answers come from the replica's own copy of the state, so they need no leader. Their
-// size is bounded, and queries run one at a time: many browsers cost no more than one that polls
+// size is bounded, and few queries run at a time: many browsers cost no more than one that polls
 // without a pause.
 //
 // The API serves the page alone, and may change with every version.

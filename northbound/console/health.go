@@ -1,12 +1,14 @@
 package console
 
 import (
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -20,7 +22,7 @@ const (
 	bad
 )
 
-var healthStates = [...]string{good: "HEALTHY", waiting: "DEGRADED", absent: "NO_NODES", bad: "FAILING"}
+var healthStates = [...]string{good: "HEALTHY", waiting: "DEGRADED", absent: rows.NoNodes, bad: "FAILING"}
 
 // diagnosedView is a view of the state with its diagnosis, which is computed on first use.
 type diagnosedView struct {
@@ -30,6 +32,7 @@ type diagnosedView struct {
 	health            func() *diagnose.Health
 	stallLabelByGroup func() map[string]string
 	hubByGroup        func() map[string]diagnose.Hub
+	groupRows         func() map[string]*slimcppb.GroupRow
 }
 
 // diagnosisSource builds the input that package diagnose needs for a view of the state.
@@ -55,13 +58,14 @@ func (api *API) withDiagnosis(view *fsm.View) *diagnosedView {
 		health:            sync.OnceValue(func() *diagnose.Health { return report().Health() }),
 		stallLabelByGroup: sync.OnceValue(func() map[string]string { return stallLabelsByGroup(report()) }),
 		hubByGroup:        sync.OnceValue(func() map[string]diagnose.Hub { return diagnose.Hubs(view) }),
+		groupRows:         sync.OnceValue(func() map[string]*slimcppb.GroupRow { return rows.Groups(view) }),
 	}
 }
 
 // latestView returns the current view of the state with its diagnosis. A console page sends several
 // queries at once, and they share one diagnosis. The diagnosis is cached for cacheTTL at most, since
 // stalls begin and end without a change of the state. The caller must have acquired the semaphore that
-// all queries but /cluster share.
+// all queries but /cluster and /status share.
 func (api *API) latestView() *diagnosedView {
 	if view := api.store.View(); api.cachedView == nil || api.cachedView.View != view || time.Since(api.cachedView.createdAt) > cacheTTL {
 		api.cachedView = api.withDiagnosis(view)
@@ -92,12 +96,36 @@ func (d *diagnosedView) pairHealth(a, b string) health {
 	return healthOf(worst)
 }
 
-// sidecarVersion returns the version of a node's sidecar as "node list -o wide" prints it, or "" for a
-// node without a sidecar.
-func (d *diagnosedView) sidecarVersion(node *fsm.Node) string {
+// nodeRow returns the state, the marks and the sidecar of a node.
+func (d *diagnosedView) nodeRow(node *fsm.Node) *slimcppb.NodeRow {
 	var report *slimcppb.SidecarReport
 	if d.input.SidecarReportOf != nil {
 		report = d.input.SidecarReportOf(node)
 	}
-	return diagnose.SidecarVersion(node.HasSidecar(), report)
+	return rows.NodeState(node, report)
+}
+
+// groupHealth returns the colour of a group. One that can reach no other is not well, even if no finding
+// is about it, as when all hubs are down.
+func (d *diagnosedView) groupHealth(name string) health {
+	row := d.groupRows()[name]
+	switch h := healthOf(d.health().Group(name)); {
+	case row.GetNodeCount() == 0:
+		return absent
+	case rows.IsIsolated(row):
+		return max(h, waiting)
+	default:
+		return h
+	}
+}
+
+// groupMark returns the word that stands beside the state of a connected group that is not well, or "".
+func (d *diagnosedView) groupMark(name string) string {
+	switch row, h := d.groupRows()[name], d.groupHealth(name); {
+	case rows.IsIsolated(row):
+		return "no link"
+	case row.GetState() == rows.Connected && h != good:
+		return strings.ToLower(healthStates[h])
+	}
+	return ""
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/text/nearest"
-	"github.com/slim-cp/slim-cp/northbound/diagnose"
 )
 
 // Bounds on the size of the console's map of groups. A larger picture would be no more useful than a list.
@@ -29,10 +28,10 @@ type fleetMap struct {
 type groupSummary struct {
 	Name      string `json:"name"`
 	Health    health `json:"health"`
-	Nodes     int    `json:"nodes"`
-	Connected int    `json:"connected"`
+	Nodes     uint32 `json:"nodes"`
+	Connected uint32 `json:"connected"`
 	// Hub is set if the group is a hub. Stall is "stalled" or "waits" if the group causes or suffers a
-	// stall. Both are set only in a fleetMap.
+	// stall.
 	Hub   *hubRole `json:"hub,omitempty"`
 	Stall string   `json:"stall,omitempty"`
 }
@@ -85,31 +84,11 @@ func (m *fleetMap) addGroup(view *diagnosedView, name string) int {
 		return -1
 	}
 	m.indexByGroup[name] = len(m.Groups)
-	g := newGroupSummary(view, name)
-	g.Stall = view.stallLabelByGroup()[name]
+	row := view.groupRows()[name]
+	g := groupSummary{Name: name, Health: view.groupHealth(name), Nodes: row.GetNodeCount(), Connected: row.GetConnectedNodes(), Stall: view.stallLabelByGroup()[name]}
 	if role, isHub := view.hubByGroup()[name]; isHub {
 		g.Hub = new(hubRole(role))
 	}
 	m.Groups = append(m.Groups, g)
 	return m.indexByGroup[name]
-}
-
-func newGroupSummary(view *diagnosedView, name string) groupSummary {
-	g := groupSummary{Name: name, Health: absent}
-	if record, ok := view.Group(name); ok {
-		g.Nodes, g.Connected, g.Health = record.Nodes, record.Connected, healthOf(view.health().Group(name))
-	}
-	return g
-}
-
-// stateLabel returns the state that the console shows for a group. Without a connected node it is cut
-// off only if "slim-cp status" calls it so, and if the map does not call it a hub that is down.
-func (g groupSummary) stateLabel(view *diagnosedView) string {
-	switch {
-	case g.Connected > 0 || g.Health == good || g.Health == absent:
-		return healthStates[g.Health]
-	case view.AnyMember(g.Name, diagnose.IsOnlyCutOff) && view.hubByGroup()[g.Name].Mark != "down":
-		return "CUT_OFF"
-	}
-	return "DOWN"
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/northbound/rows"
 	"github.com/slim-cp/slim-cp/northbound/watch"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -18,13 +19,7 @@ func (t *table) matchesService(name fsm.Name) bool {
 	return wanted == "" || strings.HasSuffix(wanted, name.C2) && wanted == fsm.ServiceOf(name)
 }
 
-// refusalState returns the colour and label of an announcement that a rule refuses.
-func refusalState(refusal fsm.Refusal) (health, string) {
-	if refusal.Enforced {
-		return bad, "REFUSED"
-	}
-	return waiting, "WOULD_BE_REFUSED"
-}
+var nameHealths = map[string]health{rows.Announced: good, rows.PartlyRefused: waiting, rows.WouldBeRefused: waiting, rows.Refused: bad}
 
 func (t *table) addNameRows() {
 	asked := func(a fsm.Announcer) bool {
@@ -35,17 +30,10 @@ func (t *table) addNameRows() {
 		if !t.matchesArgument("rule", rule.Match) || !slices.ContainsFunc(record.Announcers, asked) {
 			continue
 		}
-		h, state, detail := good, "ANNOUNCED", ""
-		if refusal, refused := t.view.FirstRefusal(record); refused {
-			h, state = refusalState(refusal)
-			if refusal.Enforced && len(t.view.ClassOf(record).Groups()) > 0 {
-				h, state = waiting, "PARTLY_REFUSED"
-			}
-			detail = refusal.Announcer.NodeID + " " + refusal.Reason()
-		}
+		state, detail := rows.NameState(t.view, record)
 		nodes, text := watch.Announcers(record)
 		finish := func(r row) { r["nodes"], r["count"] = nodes, len(record.Announcers) }
-		if !t.addRow(h, finish, "name", record.Name.String(), "state", state, "nodes", text, "rule", rule.Match, "detail", detail) {
+		if !t.addRow(nameHealths[state], finish, "name", record.Name.String(), "state", state, "nodes", text, "rule", rule.Match, "detail", detail) {
 			return
 		}
 	}
@@ -58,12 +46,11 @@ func (t *table) addInstanceRows() {
 			continue
 		}
 		for _, announcer := range record.Announcers {
-			h, state, detail := good, "ANNOUNCED", ""
+			state, detail := rows.Announced, ""
 			if refusal, refused := t.view.RefusalOf(record.Name, announcer); refused {
-				h, state = refusalState(refusal)
-				detail = "It " + refusal.Reason()
+				state, detail = rows.RefusalState(refusal), "It "+refusal.Reason()
 			}
-			if !t.addRow(h, nil, "node", announcer.NodeID, "group", announcer.Group, "state", state, "instance", record.Name.ID.String(), "detail", detail) {
+			if !t.addRow(nameHealths[state], nil, "node", announcer.NodeID, "group", announcer.Group, "state", state, "instance", record.Name.ID.String(), "detail", detail) {
 				return
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/text/nearest"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -22,6 +23,8 @@ type notFoundError struct {
 	Kind    string `json:"kind"`
 	Asked   string `json:"asked"`
 	Nearest string `json:"nearest"`
+	// LostWith is the departed node that has served a name last. Nearest is then empty.
+	LostWith string `json:"lostWith,omitempty"`
 }
 
 func (e *notFoundError) Error() string { return fmt.Sprintf("%s %s not found", e.Kind, e.Asked) }
@@ -30,29 +33,27 @@ func notFound(kind, asked string, known iter.Seq[string]) error {
 	return &notFoundError{Kind: kind, Asked: asked, Nearest: nearest.Match(asked, known)}
 }
 
-// checkGroupsExist returns a notFoundError for a group that has no node and that the topology does not link.
-func checkGroupsExist(view *fsm.View, names ...string) error {
+// checkGroupsExist returns a notFoundError for a group that has no node and no secret, and that the topology
+// does not link.
+func checkGroupsExist(view *diagnosedView, names ...string) error {
 	for _, name := range names {
-		if _, ok := view.Group(name); ok && name != "" {
-			continue
-		}
-		if all := countsByGroup(view); all[name] == nil {
-			return notFound("group", name, slices.Values(slices.Sorted(maps.Keys(all))))
+		if _, ok := view.Group(name); (!ok || name == "") && view.groupRows()[name] == nil {
+			return notFound("group", name, slices.Values(slices.Sorted(maps.Keys(view.groupRows()))))
 		}
 	}
 	return nil
 }
 
 func (api *API) groupPage(_ context.Context, arguments url.Values) (any, error) {
-	view, name := api.store.View(), arguments.Get("group")
+	view, name := api.latestView(), arguments.Get("group")
 	if err := checkGroupsExist(view, name); err != nil {
 		return nil, err
 	}
-	diagnosed := api.latestView()
-	g, count := newGroupSummary(diagnosed, name), countsByGroup(view)[name]
+	group := view.groupRows()[name]
 	return row{
-		"state": g.stateLabel(diagnosed), "health": g.Health, "nodes": g.Nodes, "connected": g.Connected,
-		"links": count.links, "applied": count.applied, "names": count.names,
+		"state": group.GetState(), "mark": view.groupMark(name), "health": view.groupHealth(name),
+		"nodes": group.GetNodeCount(), "connected": group.GetConnectedNodes(),
+		"links": group.GetWantedLinks(), "applied": group.GetAppliedLinks(), "names": nameCountByGroup(view.View)[name],
 	}, nil
 }
 
@@ -78,12 +79,12 @@ func (api *API) nodePage(ctx context.Context, arguments url.Values) (any, error)
 
 func (api *API) linkPage(_ context.Context, arguments url.Values) (any, error) {
 	view, a, b := api.latestView(), arguments.Get("a"), arguments.Get("b")
-	if err := checkGroupsExist(view.View, a, b); err != nil {
+	if err := checkGroupsExist(view, a, b); err != nil {
 		return nil, err
 	}
 	link, ok := view.LinkBetween(a, b)
 	if !ok {
-		return row{"state": "PENDING"}, nil
+		return row{"state": rows.PairState(view.View, a, b)}, nil
 	}
 	return row{
 		"state": link.Status.String(), "id": link.ID, "source": link.SourceNode, "dest": link.DestNode,
@@ -103,6 +104,11 @@ func (api *API) servicePage(_ context.Context, arguments url.Values) (any, error
 	service := asked
 	if parts := strings.Split(asked, "/"); len(parts) == 4 {
 		service = strings.Join(parts[:3], "/")
+	}
+	for node := range view.Nodes() {
+		if slices.Contains(node.Lost.Services, service) {
+			return nil, &notFoundError{Kind: "name", Asked: asked, LostWith: node.ID}
+		}
 	}
 	return nil, &notFoundError{Kind: "name", Asked: asked, Nearest: nearest.Match(service,
 		nearest.Names(view.Names(), func(record *fsm.NameRecord) string { return fsm.ServiceOf(record.Name) }))}

@@ -7,8 +7,6 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/northbound/diagnose"
-	"github.com/slim-cp/slim-cp/northbound/watch"
 )
 
 // The tables of this file list groups, nodes, links and segments.
@@ -22,35 +20,15 @@ func truncateToMaxListed(items []string) []string { return items[:min(len(items)
 // its colour, since a connected node can still lose messages.
 func healthCellSetter(h health) func(row) { return func(r row) { r["health"] = h } }
 
-// groupCounts counts a group's wanted links, applied links and names.
-type groupCounts struct{ links, applied, names int }
-
-// countsByGroup returns the counts of every group that has a node or that the topology links.
-func countsByGroup(view *fsm.View) map[string]*groupCounts {
-	all := map[string]*groupCounts{}
-	of := func(group string) *groupCounts {
-		if all[group] == nil {
-			all[group] = &groupCounts{}
-		}
-		return all[group]
-	}
-	for record := range view.Groups() {
-		of(record.Name)
-	}
-	for a, b := range view.WantedPairs() {
-		for _, count := range []*groupCounts{of(a), of(b)} {
-			if count.links++; isLinkApplied(view, a, b) {
-				count.applied++
-			}
-		}
-	}
+// nameCountByGroup returns how many names each group announces.
+func nameCountByGroup(view *fsm.View) map[string]int {
+	counts := map[string]int{}
 	for record := range view.Names() {
 		for _, group := range record.Groups() {
-			of(group).names++
+			counts[group]++
 		}
 	}
-	delete(all, "")
-	return all
+	return counts
 }
 
 func isLinkApplied(view *fsm.View, a, b string) bool {
@@ -73,14 +51,17 @@ func (t *table) requestedSegment() (segment fsm.SegmentInfo, asked bool) {
 
 func (t *table) addGroupRows() {
 	segment, asked := t.requestedSegment()
-	for name, count := range countsByGroup(t.view) {
+	names := nameCountByGroup(t.view)
+	for name, group := range t.diagnosis.groupRows() {
 		if _, found := slices.BinarySearch(segment.Groups, name); asked && !found {
 			continue
 		}
-		g := newGroupSummary(t.diagnosis, name)
-		finish := func(r row) { r["connected"], r["applied"], r["health"] = g.Connected, count.applied, g.Health }
-		if !t.addRow(g.Health, finish, "group", name, "state", g.stateLabel(t.diagnosis),
-			"nodes", strconv.Itoa(g.Nodes), "links", strconv.Itoa(count.links), "names", strconv.Itoa(count.names)) {
+		h := t.diagnosis.groupHealth(name)
+		finish := func(r row) {
+			r["connected"], r["applied"], r["health"] = group.GetConnectedNodes(), group.GetAppliedLinks(), h
+		}
+		if !t.addRow(h, finish, "group", name, "state", group.GetState(), "mark", t.diagnosis.groupMark(name),
+			"nodes", strconv.Itoa(int(group.GetNodeCount())), "links", strconv.Itoa(int(group.GetWantedLinks())), "names", strconv.Itoa(names[name])) {
 			return
 		}
 	}
@@ -93,7 +74,7 @@ func (t *table) addNodeRows() {
 		}
 		session, _ := node.CommandSession()
 		detail, _ := node.ExternalDetail()
-		links, names, mark := 0, 0, diagnose.CutOffMark(node)
+		links, names, shared := 0, 0, t.diagnosis.nodeRow(node)
 		for link := range t.view.LinksOf(node.ID) {
 			if link.Live() && link.End(node.Group) == node.ID {
 				links++
@@ -103,11 +84,8 @@ func (t *table) addNodeRows() {
 			names++
 		}
 		h := t.diagnosis.nodeHealth(node.ID)
-		if node.Drained() {
-			mark = strings.TrimPrefix(mark+", drained", ", ")
-		}
-		if !t.addRow(h, healthCellSetter(h), "node", node.ID, "group", node.Group, "state", watch.NodeState(node), "mark", mark,
-			"sidecar", t.diagnosis.sidecarVersion(node),
+		if !t.addRow(h, healthCellSetter(h), "node", node.ID, "group", node.Group, "state", shared.GetState(),
+			"mark", strings.Join(shared.GetMarks(), ", "), "sidecar", shared.GetSidecarVersion(),
 			"links", strconv.Itoa(links), "names", strconv.Itoa(names),
 			"replica", fsm.ReplicaName(session.Name.ReplicaID), "endpoint", detail.ExternalEndpoint) {
 			return
@@ -125,7 +103,7 @@ func (t *table) addLinkRows() {
 		if naturalCompare(a, b) > 0 && t.arguments.Get("group") != a || t.arguments.Get("group") == b {
 			a, b = b, a
 		}
-		link, state := &fsm.Link{}, "PENDING" // The CLI also shows a pair without a link as PENDING.
+		link, state := &fsm.Link{}, fsm.LinkPending.String()
 		if live, ok := t.view.LinkBetween(a, b); ok {
 			link, state = live, live.Status.String()
 		}

@@ -46,7 +46,7 @@ func newCountedFleet(t *testing.T, w *world.World) *countedFleet {
 		}
 		return &slimcppb.TrafficReport{Neighbours: []*slimcppb.NeighbourTraffic{f.a, f.z}}
 	}
-	f.api = console.NewAPI(northbound.NewService(northbound.Options{Reader: readerOf{w}, Traffic: report}), w.Store(), nil)
+	f.api = console.NewAPI(northbound.NewService(northbound.Options{Reader: readerOf{w}, Traffic: report}), w.Store())
 	return f
 }
 

@@ -194,3 +194,6 @@ func (c *checker) hubStatus(hub string) string {
 	}
 	return statusAside
 }
+
+// IsDown reports whether the hub has no node that may answer.
+func (h Hub) IsDown() bool { return h.Mark == statusDown }

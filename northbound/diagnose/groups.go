@@ -52,6 +52,9 @@ func (c *checker) checkOutage(group *fsm.Group) *Finding {
 	case c.view.AnyMember(group.Name, func(node *fsm.Node) bool { return IsCutOff(node) && isUnreachable(node) }):
 		f.outageSummary += "; " + unreachableText
 	}
+	if cutOff == nil && c.isHub(group.Name) { // The general remedy offers to forget the group, which would end the finding and fix nothing.
+		f.Remedy = hubRemedy
+	}
 	return f
 }
 

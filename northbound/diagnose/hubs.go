@@ -257,7 +257,7 @@ func (c *checker) addHubLossText(outage *Finding) *Finding {
 	}
 	outage.isHubOutage, outage.helpSection = true, helpHub
 	// Replace the general remedy. It offers to forget the group, which would end the finding and fix nothing.
-	outage.Remedy = cmp.Or(outage.Remedy, "check that the hub's nodes and their sidecars run, and reach a replica")
+	outage.Remedy = cmp.Or(outage.Remedy, hubRemedy)
 	if missed := c.roleOfDownGroup(outage.Subject.Name).lossText; missed != "" {
 		outage.Cause += "; " + missed
 		outage.outageSummary += "; " + missed
@@ -297,3 +297,5 @@ func (r *Report) WithoutSpareHubEffects() Findings {
 func (r *Report) DownHubs() Findings {
 	return r.Findings.Where(func(f *Finding) bool { return f.isHubOutage })
 }
+
+const hubRemedy = "check that the hub's nodes and their sidecars run, and reach a replica"

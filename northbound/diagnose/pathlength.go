@@ -56,7 +56,7 @@ func (c *checker) checkPathLength(messages string, path []string, records []*fsm
 	if group, ok := c.view.Group(path[0]); ok && group.Present > 1 && count <= maxPathNodes {
 		count, from = count+1, "the peers of node "+first
 	}
-	if count <= maxPathNodes {
+	if count <= maxPathNodes || slices.ContainsFunc(path, c.isReturning) {
 		return nil
 	}
 	return groupFinding(slimcppb.Reason_REASON_PATH_TOO_LONG, path[len(path)-1], "%s from %s to %v would pass %d nodes (%s), and a message passes %d at most",
@@ -84,4 +84,22 @@ func (c *checker) countPathNodes(path []string, records []*fsm.NameRecord) (coun
 		return len(nodes) + 1, nodes[0], records[at]
 	}
 	return len(nodes), nodes[0], records[0]
+}
+
+// isReturning reports whether a node of a group has just registered, and a link of that group is not up
+// yet. Paths then take detours for a moment, which say nothing about the topology.
+func (c *checker) isReturning(group string) bool {
+	hasJustRegistered := func(node *fsm.Node) bool {
+		session, connected := node.CommandSession()
+		return connected && c.isRecent(session.RegisteredAt)
+	}
+	if !c.view.AnyMember(group, hasJustRegistered) {
+		return false
+	}
+	for peer := range c.view.LinkedGroups(group) {
+		if link, ok := c.view.LinkBetween(group, peer); ok && link.Status != fsm.LinkApplied {
+			return true
+		}
+	}
+	return false
 }

@@ -47,7 +47,7 @@ func (t *hubTracker) moves(before, after *fsm.View) []*slimcppb.Event {
 	if len(target) == 0 {
 		target = to
 	}
-	if len(without(target, t.left)) == 0 {
+	if len(without(target, t.left)) == 0 && !isOutOfService(after, source[0], target[0]) {
 		t.left, direction = nil, " back to "
 	} else {
 		t.left = source
@@ -55,6 +55,20 @@ func (t *hubTracker) moves(before, after *fsm.View) []*slimcppb.Event {
 	event := clusterEvent("routes", "MOVED", detail+strings.Join(source, ", ")+direction+strings.Join(target, ", "))
 	event.Groups = slices.Sorted(slices.Values(slices.Concat(source, target)))
 	return []*slimcppb.Event{event}
+}
+
+// isOutOfService reports whether routes leave a hub because it serves fewer groups than another. Such a
+// move is no return, even if the other hub has had the routes before, as at a fleet's start.
+func isOutOfService(view *fsm.View, hub, other string) bool {
+	workingLinks := func(group string) (count int) {
+		for peer := range view.LinkedGroups(group) {
+			if link, ok := view.LinkBetween(group, peer); ok && link.Status == fsm.LinkApplied && !view.Blocked(group, peer) {
+				count++
+			}
+		}
+		return count
+	}
+	return view.Bypassed(hub) || workingLinks(hub) < workingLinks(other)
 }
 
 // without returns the names that are not among others.

@@ -43,11 +43,13 @@ func TestRoutesThatMoveBetweenHubsAreEvents(t *testing.T) {
 			}
 		}
 		w.SetTopology(world.Segment("s", "a~*", "b~*"))
-		active, spare := w.Join("a", "n", world.WithSidecar), w.Join("b", "n", world.WithSidecar)
+		spare := w.Join("b", "n", world.WithSidecar)
 		for _, site := range []string{"x", "y", "z"} {
 			w.Join(site, "n", world.WithSidecar, world.NoExternal).Announce(world.Name(site))
 		}
 		expect("the fleet starts")
+		active := w.Join("a", "n", world.WithSidecar)
+		expect("the first hub joins last", "MOVED from b to a")
 		spare.Kill()
 		expect("the spare hub dies")
 		w.Start(spare)

@@ -21,7 +21,7 @@ check() {
 # shellcheck disable=SC2317 # check calls it
 types() {
   local output
-  output=$(tsc --noEmit --allowJs --checkJs --strict --pretty false --target es2023 --module es2022 "$@" 2>&1) ||
+  output=$(tsc --noEmit --allowJs --checkJs --strict --pretty false --target esnext --module es2022 "$@" 2>&1) ||
     ! grep -v '^ ' <<<"$output" | grep -vf <(sed 's/.*/^&(/' "$here"/older-files.txt)
 }
 

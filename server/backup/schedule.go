@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -42,7 +43,7 @@ type Schedule struct {
 	now        func() time.Time
 	upToDateAt atomic.Pointer[time.Time] // when the newest file was last known to be current; nil or zero: no file
 	failures   atomic.Uint64
-	failing    atomic.Bool // the last attempt has failed
+	problem    atomic.Pointer[string] // why the last attempt has failed; nil if it has not
 
 	// Only the work of inDirectory uses the fields below.
 	clusterIDByFile map[string]string // caches the cluster id of each file that was read
@@ -119,7 +120,11 @@ func (s *Schedule) Run(ctx context.Context, due <-chan struct{}) {
 // attempt saves the state if it has changed, and reports the outcome.
 func (s *Schedule) attempt(ctx context.Context, isExtra bool) error {
 	err := s.inDirectory(func() error { return s.saveIfChanged(ctx, isExtra) })
-	s.failing.Store(err != nil && ctx.Err() == nil)
+	if err != nil && ctx.Err() == nil {
+		s.problem.Store(new(withoutPath(err)))
+	} else {
+		s.problem.Store(nil)
+	}
 	switch {
 	case ctx.Err() != nil:
 	case err == nil:
@@ -132,6 +137,17 @@ func (s *Schedule) attempt(ctx context.Context, isExtra bool) error {
 		s.logger.Error("scheduled snapshot failed: check the directory and its disk", "path", s.settings.Path, "error", err)
 	}
 	return err
+}
+
+// withoutPath says why a snapshot has failed. Every reader sees that, so only the log has the paths.
+func withoutPath(err error) string {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return "cluster.snapshots.path: " + errno.Error()
+	}
+	if errors.Is(err, cluster.ErrNoLeader) {
+		return "there is no leader"
+	}
+	return "see its log"
 }
 
 // inDirectory runs work that uses the directory, and gives up on it if it hangs. The work goes on then,
@@ -150,7 +166,10 @@ func (s *Schedule) Status() *slimcppb.SnapshotSchedule {
 	if s.settings.Interval <= 0 {
 		return nil
 	}
-	status := &slimcppb.SnapshotSchedule{Failing: s.failing.Load()}
+	status := &slimcppb.SnapshotSchedule{}
+	if problem := s.problem.Load(); problem != nil {
+		status.Failing, status.Problem = true, *problem
+	}
 	if last := s.upToDateAt.Load(); last != nil && !last.IsZero() {
 		status.AgeMs = new(max(0, s.now().Sub(*last).Milliseconds()))
 	}

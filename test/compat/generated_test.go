@@ -168,7 +168,7 @@ func startGenerated(t *testing.T, binaries process.Binaries, dir string) generat
 	folder := filepath.Join(dir, replicaFolder)
 	byName := strings.NewReplacer("127.0.0.1", "localhost").Replace // The certificate is for that name.
 	write(t, "", r.Config(), quickStop+strings.NewReplacer(
-		"/etc/slim-cp", folder, "/var/lib/slim-cp", filepath.Join(dir, dataDir),
+		"/etc/slim-cp", folder, "/run/slim-cp", filepath.Join(dir, "run"), "/var/lib/slim-cp", filepath.Join(dir, dataDir),
 		"localhost:50052", byName(r.Southbound), "localhost:50053", byName(r.Cluster),
 		"0.0.0.0:50051", r.Northbound, "0.0.0.0:50052", r.Southbound, "0.0.0.0:50053", r.Cluster, "0.0.0.0:50054", r.Admin,
 	).Replace(read(t, folder, "slim-cp.yaml")))

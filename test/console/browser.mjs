@@ -92,11 +92,14 @@ async function small() {
   await see(".figures", "Failure tolerance1");
   await see(".figures", /Last snapshot\d+ seconds? agoLast uploadno bucketCertificate expiresno TLS/);
   cause("a replica cannot save its snapshots");
-  await see(".figures", /seconds? agofails at cp-3/);
+  await see(".figures", /seconds? agofails at cp-3: cluster.snapshots.path: not a directory/);
+  await see("#alert .waiting", /cp-3 cannot save its snapshots: .*not a directory.*Help: backups fail/);
   await see(".figures .waiting", "ago");
   cause("the leader dies");
   await see(".figures", /Leadercp-[23]Failure tolerance0/);
-  await see("tr", /cp-1.*unreachable/);
+  await see("tr", /cp-1.*unreachable.*Help: a replica is down/);
+  await see(".figures", "Last uploadunknownno answer from cp-1");
+  await page.waitForFunction(() => /^(?!converged).*cp-1 unreachable · Cluster/.test(document.title));
   await inspect("cluster");
   await open("Events");
   await see("tr", /cp-[23] leads in term/);
@@ -110,9 +113,25 @@ async function small() {
   await inspect("no-quorum");
   await open("Map");
   await count(".group", 3);
+  await see(".figures", "Fleetunknownquorum lost");
+  await page.setViewportSize(phone);
+  await open("Events");
+  await see(".count", "events");
+  await page.mouse.wheel(0, 2000);
+  await page.waitForFunction(() => scrollY > 500 && document.querySelector("#alert").getBoundingClientRect().top === 0);
+  await open("Map");
   cause("this replica dies");
-  await see("#alert", "does not answer");
+  await see("#alert", "The replica does not answer");
   await titled("no answer · Map · slim-cp");
+  cause("it starts alone");
+  await titled("quorum lost · Map · slim-cp");
+  await page.addInitScript(() => new MutationObserver(() => {
+    if (/converged|No node has|none yet/.test(document.title + document.body?.innerText)) throw new Error("a state is shown that the replica does not have");
+  }).observe(document, { subtree: true, childList: true, characterData: true }));
+  await page.reload();
+  await see(".figures", "Fleetunknownquorum lost");
+  await open("Cluster");
+  await see(".figures", "Leadernone");
 }
 
 async function large() {
@@ -143,6 +162,10 @@ async function large() {
   await see(".pager", "51–100 of 2,100");
   await page.reload();
   await firstRow("group-8/node-2");
+  await page.locator("tbody tr:last-child a").first().click();
+  await see("h1", "group-15/node-2");
+  await page.goBack();
+  await page.waitForFunction(() => scrollY > 800);
   await press("Last");
   await see("tbody tr:last-child", "group-300/node-7");
   await press("Node");
@@ -159,9 +182,17 @@ async function pages() {
   await page.locator(".side [href^='#/name']", { hasText: "acme/pay/api" }).first().click();
   await see(".figures", "Refused1Ruleacme/pay/*");
   await firstRow(/group-3\/node-1\s*refused/);
-  await page.getByLabel("Who serves a group?").fill("group-4");
+  await page.getByLabel("Who serves a group?").fill("group-4 ");
   await page.keyboard.press("Enter");
   await see("main", "sessions from group group-4 are served by group group-1");
+  await turn("Events");
+  await page.reload();
+  await see("main", "sessions from group group-4 are served by group group-1");
+  await open("Groups");
+  await see(".count", "4 groups");
+  await page.goBack();
+  await see("main", "sessions from group group-4 are served by group group-1");
+  await turn("Instances");
   await inspect("name");
   await follow("acme/pay/*");
   await count("tbody tr", 1);
@@ -227,10 +258,14 @@ async function pages() {
   await see(".way", "group-4worksgroup-1worksgroup-3");
   await see("main", "the way back, from group group-3");
   await inspect("explain-way");
+  await visit("link", { a: "group-2", b: "group-3" });
+  await see(".figures", "Statenot linked");
   cause("a site dies");
   await open("Map");
   await see(".side", "group group-4 is down: 2 nodes, 1 link, 2 names");
   await inspect("site-down");
+  await visit("name", { name: "org/group-4/app-1" });
+  await see("main", /Nobody serves this nameIt was lost with the node group-4/);
 }
 
 async function mesh() {
@@ -316,8 +351,7 @@ async function hubs() {
   await see("#health", "fleet degraded");
   await titled("degraded · Groups · slim-cp");
   await open("Events");
-  // The routes go "back" if the links of group-2 came up first at the start.
-  await see("tr", /routes\s*moved\s*from group-1 (back )?to group-2/);
+  await see("tr", /routes\s*moved\s*from group-1 to group-2/);
   await open("Map");
   await follow("Help: a hub is down");
   await see(".manual h2", "A hub is down");
@@ -433,7 +467,7 @@ async function traffic() {
   await see(".facts", "hub-a → rome0.5 msg/s, 1 MB/s stalledrome → hub-a0 msg/s, 0 B/s");
 
   const replica = (name, days, needsRenewal) => ({
-    replicaId: `${name}-bffb2f77`, name, role: "REPLICA_ROLE_VOTER", healthy: true, problem: "", snapshots: { ageMs: String(days * 3600_000) },
+    replicaId: `${name}-bffb2f77`, name, role: "REPLICA_ROLE_VOTER", healthy: true, health: "healthy", problem: "", snapshots: { ageMs: String(days * 3600_000) },
     firstCertificate: { listener: "cluster", subject: `CN=${name}`, needsRenewal, notAfterUnixSeconds: String(Math.round(Date.now() / 1000) + days * 86400 + 3600) },
   });
   const cluster = { replicaId: "cp-1-bffb2f77", leaderId: "cp-1-bffb2f77", replicas: [replica("cp-1", 90), replica("cp-10", 90), replica("cp-2", 9, true)], notes: ["cp-2-bffb2f77: renew it"] };
@@ -494,17 +528,67 @@ async function proxied() {
   await see(".figures", "Failure tolerance1");
   await see(".figures", /Last snapshot.*Certificate expiresin \d+ (days|years)CN=.* of .*, until \d{4}-/);
   await inspect("certificate");
-  cause("the replica that is asked dies");
+  cause("the replica that is asked freezes");
   await see(".figures", "Failure tolerance0");
   await open("Audit");
   await see("h1", "Audit");
   await open("Map");
   await page.reload();
   await count(".group.good", 4);
+  cause("another one dies");
+  await titled("quorum lost · Map · slim-cp");
+  await see(".figures", "Fleetunknown");
+  cause("the first one thaws");
+  await page.locator("#alert .bad").waitFor({ state: "detached" });
+  cause("the command ends");
+  await see("#alert", "“slim-cp console” has ended");
+}
+
+// Here the browser has its own answers, and each differs from the one before.
+async function refreshes() {
+  let asked = 0, refuses = false;
+  const prefix = "production-europe-west-factory-";
+  const fleet = { traffic: {}, groups: Array.from({ length: 60 }, (_, i) => ({ name: `${prefix}${i}-floor-and-gate`, health: 0, nodes: 1, connected: 1 })) };
+  fleet.pairs = fleet.groups.flatMap((_, a) => fleet.groups.slice(0, a).map((_, b) => [a, b, 0, 0, 0]));
+  await page.route("**/api/map?*", (route) => route.fulfill({ json: fleet }));
+  await page.route("**/api/nodes?*", (route) => route.fulfill(refuses ? { status: 400, body: "not now" } : { json: {
+    all: 3, total: 3, // The rows go round, so each changes its place.
+    rows: [++asked, asked + 1, asked + 2].map((i) => ({ node: `g/n${i % 3}`, group: "g", state: "CONNECTED", links: String(asked), names: "0" })),
+  } }));
+  const refreshed = async () => { for (const until = asked + 2; asked < until;) await page.waitForResponse("**/api/nodes?*"); };
+  await visit("nodes", {});
+  const target = page.getByRole("link", { name: "g/n1" });
+  await target.focus();
+  await target.evaluate((link) => getSelection().selectAllChildren(link));
+  await refreshed();
+  assert.deepEqual(await page.evaluate(() => [document.activeElement.textContent, String(getSelection())]), ["g/n1", "g/n1"]);
+  await page.keyboard.press("Tab");
+  await refreshed();
+  assert.equal(await page.evaluate(() => document.activeElement.closest("tr").cells[0].textContent + document.activeElement.textContent), "g/n1g");
+
+  refuses = true;
+  await see("#alert", "not now");
+  refuses = false;
+  await page.locator("#alert p").waitFor({ state: "detached" });
+
+  await page.getByRole("button", { name: "Group", exact: true }).hover();
+  await page.mouse.down();
+  await refreshed();
+  await page.mouse.up();
+  await see("[aria-sort=ascending]", "Group");
+
+  await open("Map");
+  await press("Zoom in");
+  await count(".rows text", 60);
+  assert.equal(new Set(await page.locator(".rows text").allTextContents()).size, 60);
+  await press("150%");
+  await page.setViewportSize(phone);
+  await page.locator(".rows text").first().click();
+  await page.waitForFunction(() => document.querySelector(".details h2")?.getBoundingClientRect().bottom < innerHeight);
 }
 
 try {
-  await { small, pages, mesh, star, large, hubs, sidecars, traffic, token, proxied }[scenario]();
+  await { small, pages, mesh, star, large, hubs, sidecars, traffic, token, proxied, refreshes }[scenario]();
 } catch (error) {
   faults.push((await page.locator("body").innerText()).replace(/\s+/g, " "), error.stack);
 }

@@ -90,7 +90,8 @@ func TestConsoleOfThreeGroups(t *testing.T) {
 		func() { replaceByFile(t, saved) },
 		func() { replicas[0].Kill(t) },
 		func() { replicas[2].Kill(t) },
-		func() { replicas[1].Kill(t) })
+		func() { replicas[1].Kill(t) },
+		func() { replicas[1].Launch(t) })
 }
 
 // replaceByFile makes a folder unusable. Its replica may make it again in between, so that is tried until it holds.
@@ -198,6 +199,12 @@ func TestConsoleShowsTraffic(t *testing.T) {
 	r := process.StartReplica(t, build(t), "")
 	r.WaitStdout(t, process.StartedLine, time.Minute)
 	browse(t, r, "traffic")
+}
+
+func TestARefreshTakesNothingFromTheUser(t *testing.T) {
+	r := process.StartReplica(t, build(t), "")
+	r.WaitStdout(t, process.StartedLine, time.Minute)
+	browse(t, r, "refreshes")
 }
 
 func TestConsoleAsksForAToken(t *testing.T) {

@@ -21,7 +21,7 @@ const generateOnOneMachine = `
 "$CP" config generate 127.0.0.11 127.0.0.12 127.0.0.13 --dir cluster
 for n in 11 12 13; do
   mv cluster/replicas/*$n replica-$n
-  sed -i -e "s|0\.0\.0\.0:|127.0.0.$n:|" -e "s|/etc/slim-cp|$HOME/replica-$n|g" -e "s|/var/lib/slim-cp|$HOME/data-$n|" \
+  sed -i -e "s|0\.0\.0\.0:|127.0.0.$n:|" -e "s|/etc/slim-cp|$HOME/replica-$n|g" -e "s|/var/lib/slim-cp|$HOME/data-$n|" -e "s|/run/slim-cp|$HOME/run-$n|" \
     -e 's|registration_auth: .*|links: [{group: "*", neighbors: ["*"]}]|' replica-$n/slim-cp.yaml
 done`
 
@@ -53,12 +53,20 @@ func TestConsoleOfAGeneratedCluster(t *testing.T) {
 	if found := desk.Run(t, `for p in /proc/[0-9]*; do [ "$(readlink $p/ns/net)" != "$(readlink /proc/self/ns/net)" ] || cat $p/cmdline || true; done`); strings.Contains(found, secret) || !strings.Contains(found, "browser.mjs") {
 		t.Errorf("the list of processes must have the browser, and not the secret: %q", found)
 	}
-	replicas[0].Kill(t)
+	for i, step := range []func(){
+		func() { replicas[0].Signal(t, syscall.SIGSTOP) }, func() { replicas[2].Kill(t) }, func() { replicas[0].Signal(t, syscall.SIGCONT) },
+	} {
+		begun := time.Now()
+		step()
+		browser.WaitFor(t, "the next step", browserTime, func(line process.Line) bool {
+			return strings.HasPrefix(line.Text, fmt.Sprint("step ", i+2)) || strings.HasPrefix(line.Text, "exit code")
+		})
+		t.Logf("the page has followed step %d after %v", i+1, time.Since(begun).Round(100*time.Millisecond))
+	}
+	proxy.Signal(t, syscall.SIGINT)
 	if last := browser.WaitStdout(t, "exit code", browserTime); last.Text != "exit code 0" {
 		t.Fatalf("the browser has ended with %s", last.Text)
 	}
-
-	proxy.Signal(t, syscall.SIGINT)
 	if code := proxy.Wait(t, time.Minute); code != 0 {
 		t.Errorf("after Ctrl-C the exit code is %d", code)
 	}

@@ -28,6 +28,12 @@ func TestDeployGuide(t *testing.T) {
 	s.section("deploy.md", "3. Start the replicas")
 	s.section("deploy.md", "4. Connect")
 	s.want("slim-cp topology show", "shared_secret")
+	// A command on a replica's machine finds the socket at its usual place. Only its owner and its group reach it.
+	local := s.shell("cp-2", `stat -c %a /run/slim-cp /run/slim-cp/api.sock
+		mount -t tmpfs tmpfs /run && ln -s /run/slim-cp /run/"slim-cp" && slim-cp cluster status && slim-cp whoami`)
+	if !containsAll(local, []string{"750\n660\n", "failure tolerance: 1", "local user", "admin"}) {
+		t.Errorf("on a replica's machine:\n%s", local)
+	}
 	s.want("cat fleet.yaml", page.Section(t, "deploy.md", "5. Say which groups to link")[0].Text)
 	s.section("deploy.md", "5. Say which groups to link")
 	s.shell(workstation, page.Section(t, "sites.md", "Add the hubs")[0].Text)

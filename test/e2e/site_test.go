@@ -54,7 +54,7 @@ scp() {
 var (
 	siteMachines = []string{"cp-1", "cp-2", "cp-3"}
 	siteAddress  = regexp.MustCompile(`(cp-\d\.example\.(?:org|net)|0\.0\.0\.0|127\.0\.0\.1):500\d\d`)
-	sitePath     = regexp.MustCompile(`/(etc|var/lib|usr/local/bin)/slim-cp`)
+	sitePath     = regexp.MustCompile(`/(etc|run|var/lib|usr/local/bin)/slim-cp`)
 	systemctl    = regexp.MustCompile(`(?m)^systemctl (\w+|enable --now) slim-cp$`)
 	definition   = regexp.MustCompile(`(?m)^export .*\n|^\w+\(\) \{\n(?s:.*)^\}\n`)
 )

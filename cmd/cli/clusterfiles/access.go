@@ -22,6 +22,9 @@ func (d *directory) describeAccess(settings *yaml.Node) []string {
 			lines = append(lines, fmt.Sprintf("The listener %s has its own rules, in %s.", l.endpoint(), SettingsFile))
 		}
 	}
+	if lookUp(settings, localSocketKey) != nil {
+		lines = append(lines, "Root and the group slim-cp on a replica's machine have the role admin.")
+	}
 	openings, grants := d.exposures(settings), grantsOf(north[0].settings)
 	for _, open := range openings {
 		lines = append(lines, "Open: "+open.effect+".")

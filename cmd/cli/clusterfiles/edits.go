@@ -19,6 +19,9 @@ var driftingKeys = slices.Concat(perReplicaKeys, []string{"cluster.join", "encry
 // siteAddressKey is missing in files from version 0.4.0, so its absence does not count as a deletion by the user.
 const siteAddressKey = "cluster.site_address"
 
+// localSocketKey is missing in files before version 0.10.0, so its absence is no deletion either.
+const localSocketKey = "local_socket"
+
 // uploadsKey has the settings of uploads, all of which SIGHUP reloads.
 const uploadsKey = "cluster.snapshots.s3"
 
@@ -110,7 +113,7 @@ func (d *directory) editedKeys(edited *yaml.Node, wanted replicaFile) (keys []st
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(plain)) {
-		if has[key] == nil && gets[key] != nil && key != siteAddressKey && !slices.Contains(keys, sectionOf(key)) {
+		if has[key] == nil && gets[key] != nil && key != siteAddressKey && key != localSocketKey && !slices.Contains(keys, sectionOf(key)) {
 			keys = append(keys, "the deletion of "+sectionOf(key))
 		}
 	}

@@ -53,6 +53,8 @@ type Request struct {
 	Renew                      bool
 	// Force adds a user who was removed before.
 	Force bool
+	// DryRun writes nothing. The result is that of the same run without it.
+	DryRun bool
 	// Kubernetes is true to create a new cluster of pods. Placement and Pods also apply to an existing
 	// cluster of pods, and may be zero.
 	Kubernetes bool
@@ -211,8 +213,10 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 	if request.Renew && d.issuedCerts == 0 {
 		return Result{}, fmt.Errorf("--renew can renew nothing: all %d certificates in %s are your own, or their keys are; delete those that it should issue", d.keptCerts, root)
 	}
-	if err := d.commit(); err != nil {
-		return Result{}, err
+	if !request.DryRun {
+		if err := d.commit(); err != nil {
+			return Result{}, err
+		}
 	}
 	d.warnOfReadableKeys()
 	return d.result(c, from, sample.settings), nil

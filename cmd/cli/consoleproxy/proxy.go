@@ -31,7 +31,7 @@ const (
 var consolePath = regexp.MustCompile(`^(|[\w-]+\.\w+|api/[\w-]+)$`)
 
 // forwardedHeaders are the headers of a replica's response that are copied to the browser.
-var forwardedHeaders = []string{"Content-Type", "Content-Security-Policy", "Cache-Control", "Location"}
+var forwardedHeaders = []string{"Content-Type", "Content-Security-Policy", "Cache-Control", "Location", "Server-Timing"}
 
 // Proxy serves the console on loopback.
 type Proxy struct {
@@ -74,6 +74,7 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Referrer-Policy", "no-referrer") // A link to another website must not leak the secret.
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Via", "1.1 slim-cp-console") // The page then knows what has ended if no answer comes.
 	secret, path, hasSlash := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	switch {
 	case !admin.IsLoopbackHost(r.Host):

@@ -19,7 +19,7 @@ import (
 // its parts, until life ends.
 func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 	var acting sync.Mutex // allows one action at a time
-	act := func(do func(context.Context, string) (devsocket.ActionResult, error), toNode func(*simulator.Node)) http.HandlerFunc {
+	act := func(do func(context.Context, string) (devsocket.ActionResult, error), toNode func(*simulator.Node) (changed bool)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			acting.Lock()
 			defer acting.Unlock()
@@ -30,7 +30,7 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 			case len(nodes) > 0:
 				outcome := devsocket.ActionResult{Replicas: []string{}}
 				for _, node := range nodes {
-					toNode(node)
+					outcome.Changed = toNode(node) || outcome.Changed
 					outcome.Nodes = append(outcome.Nodes, node.ID())
 				}
 				c.awaitSidecars(life)
@@ -43,6 +43,7 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 					http.Error(w, err.Error(), http.StatusConflict)
 					return
 				}
+				outcome.Changed = len(outcome.Replicas) > 0
 				c.awaitSidecars(life)
 				_ = json.NewEncoder(w).Encode(outcome) // the caller may be gone
 			}
@@ -50,8 +51,11 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.Describe()) })
-	mux.HandleFunc("POST /kill", act(c.kill, (*simulator.Node).Kill))
-	mux.HandleFunc("POST /start", act(c.startReplicas, func(node *simulator.Node) { _ = node.Start() })) // Start fails for a node that already runs, which is ignored.
+	mux.HandleFunc("POST /kill", act(c.kill, func(node *simulator.Node) bool {
+		defer node.Kill()
+		return node.Phase() != simulator.Stopped
+	}))
+	mux.HandleFunc("POST /start", act(c.startReplicas, func(node *simulator.Node) bool { return node.Start() == nil })) // Start fails for a node that already runs.
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: waitTimeout}
 	c.goroutines.Go(func() { _ = server.Serve(listener) })
 	c.goroutines.Go(func() {

@@ -21,7 +21,11 @@ import (
 const sumsFile = ".sha256sums"
 
 // SaveResult names the files whose content differed: Edited files were kept, and Replaced files were overwritten.
-type SaveResult struct{ Edited, Replaced []string }
+type SaveResult struct {
+	Edited, Replaced []string
+	// Wrote is true if any file is new or has new content.
+	Wrote bool
+}
 
 // Save writes the site's files into Dir. If the user has edited any of them, it writes only the secret
 // and the missing files, since the files of node and sidecar must match. With force it replaces edited
@@ -65,7 +69,7 @@ func (s Site) Save(force bool) (SaveResult, error) {
 		for _, name := range missing {
 			written = append(written, sumLine(name, files[name])...)
 		}
-		return SaveResult{Edited: edited}, errors.Join(s.write(files, missing), durable.WriteFile(sumsPath, written))
+		return SaveResult{Edited: edited, Wrote: len(missing) > 0}, errors.Join(s.write(files, missing), durable.WriteFile(sumsPath, written))
 	}
 	// An unchanged file is not rewritten, and keeps its owner and mode, unless the site is being set up
 	// for the systemd units.
@@ -76,7 +80,7 @@ func (s Site) Save(force bool) (SaveResult, error) {
 	if err := errors.Join(err, s.write(files, due)); err != nil {
 		return SaveResult{}, err
 	}
-	return SaveResult{Replaced: replaced}, durable.WriteFile(sumsPath, sums)
+	return SaveResult{Replaced: replaced, Wrote: len(missing)+len(replaced) > 0}, durable.WriteFile(sumsPath, sums)
 }
 
 func sumLine(name string, content []byte) []byte {

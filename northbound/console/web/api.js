@@ -1,30 +1,35 @@
 // Requests to the replica.
 
 import { html, replace } from "./dom.js";
+import { setDoubt } from "./doubt.js";
 
 const interval = 1000; // ms between an answer and the next request
 const backgroundInterval = 10000; // the same in a hidden tab, for the answers that its title shows
+const refusedInterval = 3000; // the same after a request that was refused
 const timeout = 15000;
 const patience = 4000; // ms until the bar says that the replica is silent; its own queries end after 3 s
 
 const problems = new Map();
+let proxied = false; // true behind "slim-cp console"
 
 /**
  * report shows a problem above the page, or takes it back if there is no text.
  * @param {string | symbol} key
  * @param {string | false} [text]
  * @param {HTMLElement} [help] a link that follows the text
+ * @param {string} [health] "bad" or "waiting"
  */
-export function report(key, text, help) {
-  if (text) problems.set(key, [text, help]);
+export function report(key, text, help, health = "bad") {
+  if (text) problems.set(key, [text, [help, health]]);
   else problems.delete(key);
-  replace(document.querySelector("#alert"), [...new Map(problems.values())].map(([line, link]) => html("p", {}, line, link && [" ", link.cloneNode(true)])));
+  replace(document.querySelector("#alert"), [...new Map(problems.values())].map(([line, [link, colour]]) =>
+    html("p", { class: colour }, line, link && [" ", link.cloneNode(true)])));
 }
 
 /** @param {boolean} stale is true while the page shows old answers, since the replica gives none */
 function markStale(stale) {
   document.body.classList.toggle("stale", stale);
-  dispatchEvent(new Event("stalechange"));
+  if (stale) setDoubt("no answer");
 }
 
 export function askForToken() {
@@ -43,15 +48,22 @@ async function request(path, token, signal) {
       headers: token ? { Authorization: `Bearer ${token}` } : {},
       signal: AbortSignal.any([signal, AbortSignal.timeout(timeout)]),
     });
-    return { status: response.status, text: await response.text(), scheme: response.headers.get("WWW-Authenticate") };
-  } catch {
-    return { status: 0, text: "The replica does not answer. This page shows its last answer." };
+    proxied ||= Boolean(response.headers.get("Via")?.includes("slim-cp-console"));
+    const cost = Number(response.headers.get("Server-Timing")?.match(/dur=(\d+)/)?.[1] ?? 0);
+    return { status: response.status, text: await response.text(), scheme: response.headers.get("WWW-Authenticate"), cost };
+  } catch (error) {
+    return {
+      status: 0, cost: 0,
+      text: proxied && error.name !== "TimeoutError"
+        ? "“slim-cp console” has ended: run it again, and open its new address. This page shows its last answer."
+        : "The replica does not answer. This page shows its last answer.",
+    };
   }
 }
 
 /**
- * follow calls show with each new answer, until the signal aborts. An answer that took long is asked
- * for less often.
+ * follow calls show with each new answer, until the signal aborts, and again when the doubt about the
+ * answer changes. An answer that has cost the replica much is asked for less often.
  * @param {string} name
  * @param {Record<string, string>} query
  * @param {AbortSignal} signal
@@ -61,29 +73,35 @@ async function request(path, token, signal) {
  */
 export async function follow(name, query, signal, show, refusals = {}, { inBackground = false } = {}) {
   const key = Symbol();
+  let last, repeat;
   signal.addEventListener("abort", () => report(key));
-  for (let last, begun = 0, took = 0; !signal.aborted; await new Promise((resolve) => setTimeout(resolve, Math.max(interval, 3 * took)))) {
+  if (name !== "cluster") addEventListener("doubtchange", () => repeat?.(), { signal });
+  for (let begun = 0, pause = 0; !signal.aborted; await new Promise((resolve) => setTimeout(resolve, Math.max(interval, pause)))) {
     if (document.hidden && last && !(inBackground && performance.now() - begun > backgroundInterval)) continue;
     const token = sessionStorage.getItem("token");
     begun = performance.now();
-    // Only the cluster's query tells of silence, since the others may wait in the replica's queue.
-    const silence = name === "cluster" && setTimeout(() => {
+    // Only the header's query of the cluster tells of silence, since the others may wait in the replica's queue.
+    const watches = name === "cluster" && inBackground;
+    const silence = watches && setTimeout(() => {
       if (signal.aborted || problems.has(key)) return;
       report(key, `The replica has not answered for ${patience / 1000} seconds. This page shows its last answer.`);
       markStale(true);
+      last = undefined;
     }, patience);
-    const { status, text, scheme } = await request(`${name}?${new URLSearchParams(query)}`, token, signal);
+    const { status, text, scheme, cost } = await request(`${name}?${new URLSearchParams(query)}`, token, signal);
     clearTimeout(silence);
-    // A long silence is no load on the replica, so it must not delay the next request for a minute.
-    took = status === 200 ? Math.min(performance.now() - begun, patience) : 0;
+    pause = status >= 400 && status < 500 && !refusals[status] ? refusedInterval : Math.min(3 * cost, inBackground ? patience : timeout);
     if (signal.aborted || token !== sessionStorage.getItem("token")) continue;
     report(key, status !== 200 && !refusals[status] && text.trim());
-    if (name === "cluster") markStale(status !== 200);
+    if (watches) markStale(status !== 200);
     if (status === 200 || refusals[status]) {
-      if (text !== last) status === 200 ? show(JSON.parse(text)) : refusals[status](text);
+      repeat = () => (status === 200 ? show(JSON.parse(text)) : refusals[status](text));
+      if (text !== last) repeat();
       last = text;
-      if (status === 403) return; // each refusal is a line in the replica's list of denials
-    } else if (scheme?.startsWith("Bearer") || (status === 403 && token)) await askForToken();
-    else if (status >= 400 && status < 500) return; // the next request would fail the same way
+    } else if (watches) last = undefined; // The next answer ends the doubt, even if it is the same.
+    if (scheme?.startsWith("Bearer") || (status === 403 && token && !refusals[status])) {
+      await askForToken();
+      pause = 0;
+    } else if (status === 401 || status === 403) return; // each refusal is a line in the replica's list of denials
   }
 }

@@ -1,10 +1,14 @@
 // Builders of elements. Strings always become text, never markup.
 
+import { handle, patch } from "./patch.js";
+
 function fill(element, attributes, children) {
+  const handlers = {};
   for (const [name, value] of Object.entries(attributes)) {
-    if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
+    if (name.startsWith("on")) handlers[name] = value;
     else element.setAttribute(name, value);
   }
+  if (Object.keys(handlers).length > 0) handle(element, handlers);
   element.append(...visible(children));
   return element;
 }
@@ -16,25 +20,21 @@ const visible = (children) => children.flat(Infinity).filter((c) => c || c === 0
 export const html = (tag, attributes = {}, ...children) => fill(document.createElement(tag), attributes, children);
 export const svg = (tag, attributes = {}, ...children) => fill(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, children);
 
-// replace gives an element new children. The keyboard stays on the link or button that it was on,
-// and a fold that is open stays open.
-export function replace(parent, ...children) {
-  const next = visible(children);
-  const open = new Set([...parent.querySelectorAll("details[open] > summary")].map((summary) => summary.dataset.key));
-  for (const summary of next.flatMap((child) => [...child.querySelectorAll?.("summary") ?? []])) summary.parentElement.open = open.has(summary.dataset.key);
-  if (next.length === parent.childNodes.length && next.every((c, i) => c.isEqualNode?.(parent.childNodes[i]))) return;
-  const focused = parent.contains(document.activeElement) ? document.activeElement : null;
-  const mark = ["data-key", "href"].find((name) => focused?.hasAttribute(name));
-  parent.replaceChildren(...next);
-  if (mark) parent.querySelector(`[${mark}="${CSS.escape(focused.getAttribute(mark))}"]`)?.focus({ preventScroll: true });
-}
+// replace gives an element new children. Those that show the same thing as before are changed in place.
+export const replace = (parent, ...children) => patch(parent, visible(children).map((c) => (c instanceof Node ? c : new Text(c))));
 
 export const address = (view, query = {}) => `#/${view}?${new URLSearchParams(query)}`.replace(/\?$/, "");
+// remember changes arguments of the address, so that a reload or the way back shows the same. An empty one is dropped.
+export function remember(changes) {
+  const [view, search] = location.hash.replace(/^#\/?/, "").split("?");
+  const query = Object.entries({ ...Object.fromEntries(new URLSearchParams(search)), ...changes }).filter(([, value]) => value);
+  history.replaceState(history.state, "", address(view || "map", query));
+}
 export const link = (view, query, ...children) => html("a", { href: address(view, query) }, children);
 export const number = (value) => Number(value).toLocaleString("en");
 export const badge = (health, text) => html("span", { class: `badge ${health}` }, text);
 export const note = (text) => html("p", { class: "note" }, text);
-export const list = (lines) => html("ul", { class: "lines" }, lines.map((line) => html("li", {}, line)));
+export const list = (lines, keys = []) => html("ul", { class: "lines" }, lines.map((line, i) => html("li", keys[i] ? { "data-key": keys[i] } : {}, line)));
 
 export const healths = ["good", "waiting", "absent", "bad"];
 const healthOf = {
@@ -46,4 +46,4 @@ const healthOf = {
 export const state = (row) => badge(healths[row.health] ?? healthOf[row.state] ?? "absent", row.state.toLowerCase().replaceAll("_", " "));
 
 export const figures = (entries) => html("dl", { class: "figures" },
-  Object.entries(entries).map(([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value))));
+  Object.entries(entries).map(([name, value]) => html("div", { "data-key": name }, html("dt", {}, name), html("dd", {}, value))));

@@ -1,6 +1,7 @@
 // Findings as people read them: what is wrong, what to do, and the rest in a fold.
 
 import { badge, html, list, note, number } from "./dom.js";
+import { doubt } from "./doubt.js";
 import { helpLink } from "./help.js";
 import { groupLink, prose } from "./parts.js";
 
@@ -49,13 +50,13 @@ const fold = (key, label, lines, mentions) => lines.length > 0 &&
  * @param {number} count of all such findings
  * @param {Mentions} mentions
  */
-const section = (same, count, mentions) => html("div", { class: "findings" },
+const section = (same, count, mentions) => html("div", { class: "findings", "data-key": same[0].reason },
   html("h2", { class: "row" }, title(same[0]), count > 1 && `${number(count)} times`),
   list(same.slice(0, examples).map(({ reason, subject, cause, remedy, details }, i, shown) => [
     prose(cause, mentions),
     remedy !== shown[i + 1]?.remedy && html("p", {}, html("strong", {}, "Fix: "), prose(remedy, mentions)),
     fold(`${reason} ${subject.name} ${subject.peer}`, "Details", details, mentions),
-  ])),
+  ]), same.map(({ subject }) => `${subject.name} ${subject.peer}`)),
   count > examples && note(`and ${number(count - examples)} more`),
   [...new Set(same.slice(0, examples).map(({ help }) => help))].map((help) => note(helpLink(help))));
 
@@ -102,6 +103,7 @@ export const isDegraded = ({ causes }) => causes.some(({ reason }) => degrading.
  */
 export function fleetState(status) {
   const { converged, busy, summary } = status;
+  if (doubt()) return [doubt() === "checking" ? "absent" : "bad", "unknown"];
   if (summary) return summary.impact === "IMPACT_LOSS" ? ["bad", "messages are lost"] : ["waiting", "messages at risk"];
   if (isDegraded(status)) return ["waiting", "degraded"];
   if (busy) return ["good", "keeping up"];
@@ -120,7 +122,7 @@ export function verdict({ answer, mentions }) {
   const way = answer.way && wayPicture(answer.way);
   /** @param {string[]} lines */
   const facts = (lines) => lines.length > 0 && list(lines.map((line) => prose(line, mentions)));
-  if (answer.works) return [html("h2", {}, badge("good", "It works")), way, facts(answer.lines)];
+  if (answer.works) return [html("h2", {}, doubt() ? badge("waiting", "It cannot be verified") : badge("good", "It works")), way, facts(answer.lines)];
   return [
     html("h2", {}, answer.impact === "IMPACT_UNKNOWN" ? badge("waiting", "It cannot be verified") : badge("bad", "It does not work")),
     way, findings(answer.findings, mentions), facts(answer.outline), fold("steps", "Step by step", answer.lines, mentions),

@@ -1,21 +1,24 @@
-// The states of the fleet and the cluster that every page shows: in the header, the red bar and the tab's title.
+// The states of the fleet and the cluster that every page shows: in the header, the bar and the tab's title.
 
 import { follow, report } from "./api.js";
 import { badge, escaped, link, replace } from "./dom.js";
+import { doubt, setDoubt } from "./doubt.js";
 import { fleetState } from "./findings.js";
 import { helpLink } from "./help.js";
+import { backupProblems } from "./upkeep.js";
 
 /** @import { Status } from "./findings.js" */
-/** @typedef {{clusterId: string, leaderId: string, quorumLost: boolean, replicas: {replicaId: string, healthy: boolean}[]}} Cluster */
+/** @import { Replica } from "./upkeep.js" */
+/** @typedef {{clusterId: string, replicaId: string, leaderId: string, quorumLost: boolean, replicas: Replica[]}} Cluster */
 
-let heading = "", fleetWords = "";
-// leaderlessWords say why there is no leader. They hide the fleet's state, which may then be out of date.
-let leaderlessWords = "";
+let heading = "", fleetColour = "", fleetWords = "";
+// replicaWords name the replicas that are not healthy.
+let replicaWords = "";
 
-// The state comes first, since a narrow tab shows only the start of its title.
+// The states come first, since a narrow tab shows only the start of its title. A good one stands only alone.
 function updateTitle() {
-  const state = document.body.classList.contains("stale") ? "no answer" : leaderlessWords || fleetWords;
-  document.title = [state, escaped(heading), "slim-cp"].filter(Boolean).join(" · ");
+  const states = doubt() ? [doubt()] : [(fleetColour !== "good" || !replicaWords) && fleetWords, replicaWords];
+  document.title = [...states, escaped(heading), "slim-cp"].filter(Boolean).join(" · ");
 }
 
 /** @param {string} text names the page in the tab's title */
@@ -26,32 +29,47 @@ export function setHeading(text) {
 
 /** @param {{answer: Status}} status */
 function showFleet({ answer }) {
-  const [colour, words] = fleetState(answer);
-  fleetWords = words;
-  replace(document.querySelector("#fleet-health"), link("map", {}, badge(colour, words.startsWith("messages") ? words : `fleet ${words}`)));
+  [fleetColour, fleetWords] = fleetState(answer);
+  replace(document.querySelector("#fleet-health"), link("map", {}, badge(fleetColour, fleetWords.startsWith("messages") ? fleetWords : `fleet ${fleetWords}`)));
   updateTitle();
 }
 
+/**
+ * doubtOf says why the state of the replica that answers may not be that of the fleet, or "".
+ * @param {Cluster} status
+ */
+function doubtOf({ replicaId, leaderId, quorumLost, replicas }) {
+  if (quorumLost) return "quorum lost";
+  if (!replicas.some((replica) => replica.replicaId === leaderId)) return "no leader";
+  const own = replicas.find((replica) => replica.replicaId === replicaId);
+  return own?.healthy && own.ready !== false ? "" : "not up to date";
+}
+
 /** @param {Cluster} status */
-function showCluster({ clusterId, leaderId, quorumLost, replicas }) {
-  const hasLeader = replicas.some((replica) => replica.replicaId === leaderId);
-  const healthy = replicas.filter((replica) => replica.healthy).length;
-  leaderlessWords = hasLeader ? "" : quorumLost ? "quorum lost" : "no leader";
-  document.querySelector("#fleet-health")?.toggleAttribute("hidden", !hasLeader);
-  replace(document.querySelector("#cluster-health"), link("cluster", {}, hasLeader
-    ? badge(healthy === replicas.length ? "good" : "waiting", `${healthy} of ${replicas.length} replicas healthy`)
-    : badge("bad", leaderlessWords)));
-  report("leader", !hasLeader && (clusterId
-    ? "This replica knows no leader. What it shows may be out of date."
-    : "This replica is not a member of a cluster. Run “slim-cp cluster init” or “slim-cp cluster join”."),
-  helpLink(quorumLost ? "#the-quorum-is-lost" : "#there-is-no-leader"));
+function showCluster(status) {
+  const { clusterId, quorumLost, replicas } = status, words = doubtOf(status), leads = !words || words === "not up to date";
+  const ill = replicas.filter(({ healthy }) => !healthy), healthy = replicas.length - ill.length;
+  replicaWords = ill.map(({ name, health }) => `${escaped(name)} ${health}`).join(", ");
+  setDoubt(words);
+  replace(document.querySelector("#cluster-health"), link("cluster", {}, leads
+    ? badge(ill.length === 0 ? "good" : "waiting", `${healthy} of ${replicas.length} replicas healthy`)
+    : badge("bad", words)));
+  if (leads) report("leader", words && "This replica is not up to date, so what it shows may be wrong.", helpLink("#a-replica-is-not-ready"));
+  else {
+    report("leader", clusterId
+      ? "This replica has no leader. What it shows may be out of date, or incomplete."
+      : "This replica is not a member of a cluster. Run “slim-cp cluster init” or “slim-cp cluster join”.",
+    helpLink(quorumLost ? "#the-quorum-is-lost" : "#there-is-no-leader"));
+  }
+  report("replicas", leads && ill.length > 0 && `Not all replicas are healthy: ${replicaWords}.`, helpLink("#a-replica-is-down"), "waiting");
+  report("backups", leads && backupProblems(replicas).join(" "), helpLink("#backups-fail"), "waiting");
   updateTitle();
 }
 
 // followHealth keeps the states current for as long as the page is open.
 export function followHealth() {
   const { signal } = new AbortController();
-  addEventListener("stalechange", updateTitle);
+  addEventListener("doubtchange", updateTitle);
   follow("cluster", {}, signal, showCluster, {}, { inBackground: true });
   follow("status", {}, signal, showFleet, {}, { inBackground: true });
 }

@@ -1,6 +1,6 @@
 // The columns of each table, and the views that show one for the whole fleet.
 
-import { address, badge, html, link, number, state } from "./dom.js";
+import { badge, html, link, number, state } from "./dom.js";
 import { groupLink, groupList, nameLink, nodeLink, pairLink, prose, ruleLink, share, some, shortTimes, tag } from "./parts.js";
 import { listing } from "./table.js";
 import { trafficCell } from "./traffic.js";
@@ -87,7 +87,7 @@ const view = (what) => (query, signal) => {
   const filter = Object.fromEntries(Object.entries(query).filter(([key]) => ["segment", "rule"].includes(key)));
   return [
     ...Object.entries(filter).map(([key, value]) => html("p", { class: "notice" }, `Only those of the ${key} `, html("code", {}, value), ". ", link(what.name, {}, "Show all"))),
-    ...listing(what, filter, query, signal, (settings) => history.replaceState(null, "", address(what.name, { ...filter, ...settings }))),
+    ...listing(what, filter, query, signal),
   ];
 };
 

@@ -19,15 +19,30 @@ const views = Object.assign({ help }, ...Object.values(sections));
 const title = (name) => name[0].toUpperCase() + name.slice(1);
 const main = document.querySelector("main"), nav = document.querySelector("nav");
 let shown;
+const places = new Map(); // how far each address was scrolled when it was left
+history.scrollRestoration = "manual";
+
+// scrollWhenLoaded scrolls as the view grows, until it is there or the user takes over.
+function scrollWhenLoaded(y, signal) {
+  const growth = new ResizeObserver(() => {
+    scrollTo(0, y);
+    if (Math.abs(scrollY - y) < 1) growth.disconnect();
+  });
+  growth.observe(main);
+  for (const name of ["wheel", "pointerdown", "keydown"]) addEventListener(name, () => growth.disconnect(), { signal });
+  signal.addEventListener("abort", () => growth.disconnect());
+}
 
 function show() {
   const [wanted, search] = location.hash.replace(/^#\/?/, "").split("?"), query = Object.fromEntries(new URLSearchParams(search));
   const page = Object.hasOwn(pages.views, wanted) && pages.views[wanted];
   const name = page ? `${wanted}s` : Object.hasOwn(views, wanted) ? wanted : "map";
   const heading = page ? page.title(query) : title(name);
+  history.replaceState({ seen: true }, "");
   shown?.abort();
   shown = new AbortController();
   setHeading(heading);
+  main.dataset.view = name;
   for (const tab of nav.querySelectorAll("a")) tab.ariaCurrent = tab.hash !== `#/${name}` ? null : page ? "true" : "page";
   main.replaceChildren(
     html("div", { class: name === "map" ? "heading overview" : "heading" }, page && html("p", {}, link(name, {}, title(name))), html("h1", {}, heading)),
@@ -37,9 +52,11 @@ function show() {
 nav.append(...Object.entries(sections).map(([section, some]) =>
   html("div", {}, html("p", {}, section), Object.keys(some).map((name) => link(name, {}, title(name))))));
 document.querySelector(".skip").addEventListener("click", () => main.focus());
-addEventListener("hashchange", () => {
+addEventListener("hashchange", ({ oldURL }) => {
+  places.set(oldURL, scrollY);
+  const returns = history.state?.seen;
   show();
-  scrollTo(0, 0);
+  scrollWhenLoaded(returns ? places.get(location.href) ?? 0 : 0, shown.signal);
   main.focus({ preventScroll: true });
 });
 addEventListener("keydown", (event) => {

@@ -1,14 +1,14 @@
 // The view of the map, with the fleet's status or the selected group beside it.
 
 import { follow } from "./api.js";
-import { address, badge, figures, html, link, list, note, number, replace, state } from "./dom.js";
+import { badge, figures, html, link, list, note, number, remember, replace, state } from "./dom.js";
+import { doubt, unlessDoubted } from "./doubt.js";
 import { causes, fleetBadge, isDegraded } from "./findings.js";
 import { partsOf } from "./hublayout.js";
 import { hubPicture } from "./hubpicture.js";
 import { layout } from "./layout.js";
 import { isDense, matrix } from "./matrix.js";
 import { counted, groupLink, nodeLink, share } from "./parts.js";
-import { patch } from "./patch.js";
 import { picture } from "./picture.js";
 import { hubList } from "./roles.js";
 import { trafficCell } from "./traffic.js";
@@ -17,7 +17,7 @@ import { zoomable } from "./zoom.js";
 const directions = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
 export function map(query, signal) {
-  const totals = html("div"), status = html("div"), hubs = html("div", { class: "hubs" }), details = html("div"), names = html("datalist", { id: "groups" });
+  const totals = html("div"), status = html("div"), hubs = html("div", { class: "hubs" }), details = html("div", { class: "details" }), names = html("datalist", { id: "groups" });
   const canvas = html("div", { class: "canvas", onclick, onkeydown }, note("Loading…")), cut = html("div"), forms = html("div", { class: "buttons" });
   const hint = html("span", { "aria-live": "polite" }), zoom = zoomable(canvas, draw), cells = matrix(canvas, hint);
   const search = html("input", {
@@ -30,7 +30,6 @@ export function map(query, signal) {
   let fleet, points, places, shape, selected, selection, chosen = query.as;
   const position = (name) => fleet?.groups.findIndex((group) => group.name === name) ?? -1;
   const form = () => (["graph", "matrix"].includes(chosen) ? chosen : isDense(fleet) ? "matrix" : "graph");
-  const remember = () => history.replaceState(null, "", address("map", { ...(selected && { group: selected }), ...(chosen && { as: chosen }) }));
 
   function draw() {
     if (!fleet || !canvas.isConnected) return;
@@ -38,32 +37,32 @@ export function map(query, signal) {
       "aria-pressed": name === form(), "data-key": name,
       onclick() {
         chosen = name;
-        remember();
+        remember({ as: chosen });
         zoom.reset();
       },
     }, label)));
     const parts = form() === "graph" && partsOf(fleet);
     if (!parts) canvas.style.minHeight = "";
     const width = canvas.offsetWidth, height = canvas.offsetHeight;
-    if (fleet.groups.length === 0) replace(canvas, note("No node has registered yet."));
+    if (fleet.groups.length === 0) replace(canvas, note(unlessDoubted("No node has registered yet.")));
     else if (form() === "matrix") cells.draw(fleet, position(selected), width, height, zoom.factor());
     else if (parts) {
       const drawn = hubPicture(fleet, parts, position(selected), { width, height, zoom: zoom.factor() });
       places = drawn.points;
       canvas.style.minHeight = `${drawn.leastHeight}px`;
       replace(hint, Object.keys(fleet.traffic).length > 0 ? "Wider lines carry more bytes." : "The traffic is unknown.");
-      patch(canvas, drawn.drawing);
+      replace(canvas, drawn.drawing);
       if (canvas.offsetHeight < height) draw(); // The frame had grown for a taller picture.
     } else {
       places = points ??= layout(fleet.groups.length, fleet.pairs);
       replace(hint, "Circles are groups, squares are gateways.");
-      patch(canvas, picture(fleet, points, position(selected), Math.floor(width * zoom.factor()), Math.floor(height * zoom.factor())));
+      replace(canvas, picture(fleet, points, position(selected), Math.floor(width * zoom.factor()), Math.floor(height * zoom.factor())));
     }
   }
 
   function select(group) {
     selected = group;
-    remember();
+    remember({ group });
     selection?.abort();
     selection = new AbortController();
     details.replaceChildren(...(group ? describe(group, AbortSignal.any([signal, selection.signal])) : []));
@@ -75,6 +74,8 @@ export function map(query, signal) {
     if (event.target.closest(".cells")) return;
     event.preventDefault();
     select(event.target.closest("[data-name]")?.dataset.name);
+    // On a phone the details are below the picture.
+    if (selected && details.getBoundingClientRect().top > innerHeight - 160) details.scrollIntoView({ block: "center" });
   }
 
   function onkeydown(event) {
@@ -122,13 +123,13 @@ function showStatus({ answer, mentions }, totals, status) {
   const warnings = answer.causes.reduce((sum, cause) => sum + (cause.warning ? Number(cause.count) : 0), 0);
   const aside = (text) => html("small", { class: "aside waiting" }, text);
   replace(totals, figures({
-    Fleet: [fleetBadge(answer), warnings > 0 && !atRisk && aside(counted(warnings, "warning"))],
+    Fleet: [fleetBadge(answer), doubt() ? aside(doubt()) : warnings > 0 && !atRisk && aside(counted(warnings, "warning"))],
     "Nodes connected": [link("nodes", {}, share(answer.connectedNodes, Number(answer.nodes) + Number(answer.departedNodes))),
       answer.departedNodes > 0 && aside(`${number(answer.departedNodes)} departed`)],
     "Links applied": link("links", {}, share(answer.appliedLinks, Number(answer.links) + Number(answer.waitingPairs ?? 0))),
     "Routes applied": link("routes", {}, share(answer.appliedRoutes, answer.routes)),
   }));
-  const troubled = atRisk || isDegraded(answer);
+  const troubled = atRisk || isDegraded(answer) || doubt();
   replace(status,
     answer.converged && !troubled && note("Every node holds what it should. Select a group to see its nodes and links."),
     answer.busy && !troubled && note("Recent changes are on their way to the nodes, and none is overdue."),
@@ -139,7 +140,8 @@ function describe(group, signal) {
   function rows(name, line, below) {
     const element = html("div");
     follow(name, { group }, signal, (answer) => replace(element,
-      answer.rows.length > 0 ? list(answer.rows.map((row) => [html("div", { class: "row" }, html("span", {}, line(row)), state(row)), below?.(row)])) : note("None"),
+      answer.rows.length > 0 ? list(answer.rows.map((row) => [html("div", { class: "row" }, html("span", {}, line(row)), state(row)), below?.(row)]),
+        answer.rows.map((row) => row.node ?? row.b)) : note("None"),
       answer.total > answer.rows.length && html("p", {}, link("group", { group, tab: name }, `All ${number(answer.total)} ${name}`))));
     return element;
   }

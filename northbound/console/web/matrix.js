@@ -1,6 +1,7 @@
 // Draws the links as a matrix: a row and a column for each group.
 
 import { address, healths, html, replace, svg } from "./dom.js";
+import { distinctLabels } from "./labels.js";
 import { byteRate, bytesOf, isStalled } from "./traffic.js";
 import { linkWords } from "./wires.js";
 
@@ -109,7 +110,7 @@ export function matrix(frame, caption) {
   function draw(shown, selected, width, height, zoom) {
     fleet = shown;
     const { groups } = fleet, count = groups.length;
-    const texts = groups.map(({ name, health }) => signs[health] + ([...name].length > longest ? `${[...name].slice(0, longest - 1).join("")}…` : name));
+    const texts = distinctLabels(groups.map(({ name }) => name), longest).map((text, i) => signs[groups[i].health] + text);
     const letters = Math.max(...texts.map((text) => text.length)), font = Math.max(line, Math.min(13, Math.floor((zoom * Math.min(width, height - 80)) / count) - 2));
     const margin = Math.min(Math.ceil(0.62 * font * letters) + 8, width / 3, height / 3);
     const whole = (/** @type {number} */ size) => (size >= 5 ? Math.floor(size) : size); // sharp edges

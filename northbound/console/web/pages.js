@@ -1,8 +1,10 @@
 // The pages of one group, node, link or name: what is known of it, above tabs with its tables.
 
 import { follow } from "./api.js";
-import { address, badge, figures, html, link, list, note, number, replace, state } from "./dom.js";
+import { badge, figures, html, link, list, note, number, remember, replace, state } from "./dom.js";
+import { doubt, unlessDoubted } from "./doubt.js";
 import { causes, findings, verdict } from "./findings.js";
+import { helpLink } from "./help.js";
 import { listings } from "./lists.js";
 import { counted, groupChoices, groupLink, groupList, nodeLink, prose, ruleLink, share, tag } from "./parts.js";
 import { listing } from "./table.js";
@@ -14,7 +16,7 @@ import { flowText } from "./traffic.js";
  * @property {string[]} keys the arguments that name one of its kind
  * @property {string[]} tabs
  * @property {(answer: any, subject: Query) => unknown} head
- * @property {(subject: Query, signal: AbortSignal) => HTMLElement} [more] is made once, and follows the replica by itself
+ * @property {(subject: Query, signal: AbortSignal, query: Query) => HTMLElement} [more] is made once, and follows the replica by itself
  */
 
 /** @param {string} nanos since 1970 */
@@ -22,7 +24,7 @@ const time = (nanos) => Number(nanos) > 0 && html("time", {}, `${new Date(Number
 
 /** @param {Record<string, unknown>} entries those without a value are left out */
 const facts = (entries) => html("dl", { class: "facts" },
-  Object.entries(entries).filter(([, value]) => value).map(([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value))));
+  Object.entries(entries).filter(([, value]) => value).map(([name, value]) => html("div", { "data-key": name }, html("dt", {}, name), html("dd", {}, value))));
 
 /** @param {unknown[]} children */
 const card = (...children) => html("div", { class: "card" }, children);
@@ -35,7 +37,7 @@ const group = {
   keys: ["group"],
   tabs: ["nodes", "links", "names", "routes", "segments", "events"],
   head: (answer, subject) => figures({
-    State: [state(answer), html("small", { class: "aside" }, link("map", subject, "on the map"))],
+    State: [state(answer), answer.mark && tag(answer.mark), html("small", { class: "aside" }, link("map", subject, "on the map"))],
     "Nodes connected": share(answer.connected, answer.nodes), "Links applied": share(answer.applied, answer.links), Names: number(answer.names),
   }),
   more(subject, signal) {
@@ -112,16 +114,22 @@ const name = {
       "Exported to": rule && groupList(rule.export), Prefer: rule?.nearest && "the nearest instances", Mode: rule && state({ state: rule.enforced ? "ENFORCED" : "REPORTED" }),
     })),
   ],
-  more(subject, signal) {
-    const result = html("div"), input = html("input", { list: "groups", required: "", autocapitalize: "off", placeholder: "Group of the caller", id: "caller" });
+  more(subject, signal, { from = "" }) {
+    const result = html("div"), input = html("input", { list: "groups", required: "", autocapitalize: "off", placeholder: "Group of the caller", id: "caller", value: from });
     let asking = new AbortController();
+    /** @param {string} group */
+    function ask(group) {
+      asking.abort();
+      asking = new AbortController();
+      remember({ from: group });
+      follow("explain", { ...subject, group }, AbortSignal.any([signal, asking.signal]), (explanation) => replace(result, verdict(explanation)));
+    }
     /** @param {Event} event */
     function onsubmit(event) {
       event.preventDefault();
-      asking.abort();
-      asking = new AbortController();
-      follow("explain", { ...subject, group: input.value }, AbortSignal.any([signal, asking.signal]), (explanation) => replace(result, verdict(explanation)));
+      ask(input.value.trim());
     }
+    if (from) ask(from);
     return card(html("form", { class: "bar question", onsubmit },
       html("label", { for: "caller" }, "Who serves a group?"), input, html("button", { class: "primary" }, "Explain"), groupChoices(signal)), result);
   },
@@ -131,9 +139,13 @@ const name = {
  * missing says that something is not found, and links the nearest match.
  * @param {string} view
  * @param {Query} subject
- * @param {{kind: string, asked: string, nearest: string}} answer
+ * @param {{kind: string, asked: string, nearest: string, lostWith?: string}} answer
  */
-function missing(view, subject, { kind, asked, nearest }) {
+function missing(view, subject, { kind, asked, nearest, lostWith }) {
+  if (lostWith || doubt()) {
+    return html("div", { class: "card empty" }, html("h2", {}, lostWith ? "Nobody serves this name" : `The ${kind} is not known`),
+      html("p", {}, lostWith ? ["It was lost with the node ", nodeLink(lostWith), ", which has departed. ", helpLink("#a-service-is-lost")] : unlessDoubted("")));
+  }
   const corrected = Object.fromEntries(Object.entries(subject).map(([key, value]) => [key, value === asked ? nearest : value]));
   return html("div", { class: "card empty" },
     html("h2", {}, `${kind[0].toUpperCase()}${kind.slice(1)} not found`),
@@ -143,13 +155,12 @@ function missing(view, subject, { kind, asked, nearest }) {
 
 /**
  * tabbed shows one of several tables about a subject.
- * @param {string} view
  * @param {string[]} tabs
  * @param {Query} subject
  * @param {Query} query
  * @param {AbortSignal} signal
  */
-function tabbed(view, tabs, subject, query, signal) {
+function tabbed(tabs, subject, query, signal) {
   const bar = html("div", { class: "tabs" }), panel = html("div");
   let shown = new AbortController();
   /** @type {(tab: string, settings: Query) => void} */
@@ -159,8 +170,8 @@ function tabbed(view, tabs, subject, query, signal) {
     replace(bar, tabs.map((other) =>
       html("button", { "data-key": other, "aria-pressed": other === tab, onclick: () => open(other, {}) }, other[0].toUpperCase() + other.slice(1))));
     const what = listings[tab], columns = what.columns.filter(({ key }) => tab === "links" || !key || !(key in subject));
-    panel.replaceChildren(...listing({ ...what, columns }, subject, settings, AbortSignal.any([signal, shown.signal]),
-      (changed) => history.replaceState(null, "", address(view, { ...subject, ...(tab !== tabs[0] && { tab }), ...changed }))));
+    panel.replaceChildren(...listing({ ...what, columns }, subject, settings, AbortSignal.any([signal, shown.signal])));
+    remember({ tab: tab === tabs[0] ? "" : tab });
   }
   open(tabs.includes(query.tab) ? query.tab : tabs[0], query);
   return [bar, panel];
@@ -184,7 +195,7 @@ const page = (view, { keys, tabs, head, more }) => ({
       found = new AbortController();
       // The page of an instance is that of its service.
       const own = view === "name" ? { name: answer.name } : subject, until = AbortSignal.any([signal, found.signal]);
-      replace(rest, more?.(own, until), tabbed(view, tabs, own, query, until));
+      replace(rest, more?.(own, until, query), tabbed(tabs, own, query, until));
     }, {
       404(text) {
         found?.abort();

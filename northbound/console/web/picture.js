@@ -1,6 +1,7 @@
 // Draws the map.
 
 import { address, healths, svg } from "./dom.js";
+import { distinctLabels } from "./labels.js";
 import { groupTooltip, roleWords, standsBy } from "./roles.js";
 import { bytesOf, isStalled, totalsOf } from "./traffic.js";
 import { pause, wires } from "./wires.js";
@@ -78,14 +79,14 @@ function dot(group, total, { x, y }, radius, selected, tabStop) {
 // rest. A label that would cover an earlier one, or a group in trouble, is left out.
 function labels(groups, isHub, at, selected, radius, width, roomy) {
   const taken = at.filter((_, i) => groups[i].health).map((point) => ({ ...point, half: 8 }));
-  const roles = groups.map(({ hub }) => roleWords(hub).join(", "));
+  const texts = distinctLabels(groups.map(({ name }) => name), 24), roles = groups.map(({ hub }) => roleWords(hub).join(", "));
   // A role that all hubs share tells none apart, and would only cover other groups.
   const named = roles.filter(Boolean), telling = named.length <= mostRoles && new Set(named).size > 1;
   const remark = (i) => [(telling || groups[i].hub?.mark) && roles[i], groups[i].stall].filter(Boolean).join(", ");
   const rank = (i) => 8 * (i === selected) + groups[i].health + isHub(i) + Boolean(remark(i)) + roomy;
   const middle = at.reduce((sum, point) => sum + point.y, 0) / at.length;
   return [...groups.keys()].filter(rank).sort((a, b) => rank(b) - rank(a)).slice(0, roomy ? undefined : few).map((i) => {
-    const text = groups[i].name.replace(/^(.{23})..+/u, "$1…"), half = Math.max(4 * text.length, 3.5 * remark(i).length);
+    const text = texts[i], half = Math.max(4 * text.length, 3.5 * remark(i).length);
     const x = Math.max(half, Math.min(width - half, at[i].x)), y = at[i].y + (at[i].y < middle ? -1 : 1) * (Math.max(radius, 6) + 11);
     const rows = !remark(i) ? [y] : y < at[i].y ? [y - 15, y] : [y, y + 15];
     const covers = (other) => Math.abs(other.x - x) < other.half + half && rows.some((row) => Math.abs(other.y - row) < 15);

@@ -1,7 +1,8 @@
 // Tables that the replica searches, counts, sorts and cuts into pages.
 
 import { askForToken, follow } from "./api.js";
-import { html, note, number, replace, state } from "./dom.js";
+import { html, note, number, remember, replace, state } from "./dom.js";
+import { unlessDoubted } from "./doubt.js";
 import { counted } from "./parts.js";
 
 /** @import { Mentions, Query } from "./parts.js" */
@@ -30,6 +31,11 @@ import { counted } from "./parts.js";
 
 const typingPause = 200; // ms
 
+// These cells tell the rows of any table apart, and do not change.
+const keyCells = ["replicaId", "time", "subject", "request", "segment", "name", "instance", "node", "group", "to", "a", "b", "rule"];
+/** @param {Record<string, unknown>} row */
+const keyOf = (row) => keyCells.map((key) => row[key] ?? "").join("|");
+
 /**
  * grid makes a table. It leaves out the columns that are empty.
  * @param {Column[]} columns
@@ -43,7 +49,7 @@ export function grid(columns, rows, mentions = {}, header = ({ heading }) => htm
     .filter(({ cells }) => cells.some(Boolean));
   return html("table", {},
     html("thead", {}, html("tr", {}, shown.map(header))),
-    html("tbody", {}, rows.map((_, i) => html("tr", {}, shown.map(({ heading, style = "", cells }) =>
+    html("tbody", {}, rows.map((row, i) => html("tr", { "data-key": keyOf(row) }, shown.map(({ heading, style = "", cells }) =>
       html("td", { "data-label": heading, class: style }, cells[i] && html("span", {}, cells[i])))))));
 }
 
@@ -55,7 +61,7 @@ export function grid(columns, rows, mentions = {}, header = ({ heading }) => htm
  */
 const sorter = (sort, change) => ({ heading, key, style = "" }) => {
   const [order, next] = sort === key ? ["ascending", `-${key}`] : sort === `-${key}` ? ["descending", ""] : ["none", key ?? ""];
-  return html("th", { scope: "col", class: style, "aria-sort": order },
+  return html("th", { scope: "col", class: style, "aria-sort": order, "data-key": heading },
     html("button", { "data-key": `sort ${key}`, onclick: () => change({ sort: next, page: "" }) }, heading));
 };
 
@@ -92,9 +98,8 @@ const chips = (states, chosen, change) => Object.entries({ ...(chosen && { [chos
  * @param {Query} filter what the table is about
  * @param {Query} query the address, with the search, order and page to begin with
  * @param {AbortSignal} signal
- * @param {(settings: Query) => void} remember is told those whenever they change
  */
-export function listing({ name, noun, hint, columns }, filter, query, signal, remember) {
+export function listing({ name, noun, hint, columns }, filter, query, signal) {
   const result = html("div"), totals = html("div", { class: "totals" }), count = html("p", { class: "count" });
   /** @type {Query} */
   let settings = {};
@@ -110,7 +115,7 @@ export function listing({ name, noun, hint, columns }, filter, query, signal, re
       more && html("p", { class: "notice" }, "There are too many to look at all of them. The counts and the order are those of a part."),
       html("div", { class: "sheet" }, rows.length > 0
         ? grid(columns, rows, answer.mentions, sorter(settings.sort, change))
-        : html("p", { class: "empty" }, all > 0 ? `No ${noun} matches.` : `There are no ${noun}s.`)),
+        : html("p", { class: "empty" }, all > 0 ? `No ${noun} matches.` : unlessDoubted(`There are no ${noun}s.`))),
       answer.pages > 1 && pager(answer, change),
       answer.note && note(answer.note));
   }
@@ -128,7 +133,7 @@ export function listing({ name, noun, hint, columns }, filter, query, signal, re
     settings = Object.fromEntries(Object.entries({ ...settings, ...changes }).filter(([, value]) => value));
     asking.abort();
     asking = new AbortController();
-    remember(settings);
+    remember(changes);
     result.setAttribute("aria-busy", "true");
     if (changes.page) bar.scrollIntoView({ block: "nearest" });
     follow(name, { ...filter, ...settings }, AbortSignal.any([signal, asking.signal]), show, name === "audit" ? { 403: forbidden } : {});

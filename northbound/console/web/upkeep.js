@@ -4,9 +4,9 @@ import { badge, html } from "./dom.js";
 import { counted } from "./parts.js";
 
 /** @typedef {{url: string, ageMs?: string, problem: string}} Upload */
-/** @typedef {{ageMs?: string, failing: boolean, upload?: Upload | null}} Schedule */
+/** @typedef {{ageMs?: string, failing: boolean, problem?: string, upload?: Upload | null}} Schedule */
 /** @typedef {{listener: string, subject: string, notAfterUnixSeconds: string, needsRenewal: boolean}} Certificate */
-/** @typedef {{name: string, snapshots?: Schedule, firstCertificate?: Certificate}} Replica */
+/** @typedef {{replicaId: string, name: string, healthy: boolean, health: string, ready?: boolean, snapshots?: Schedule, firstCertificate?: Certificate}} Replica */
 
 /** @type {[string, number][]} */
 const units = [["year", 365 * 86400], ["day", 86400], ["hour", 3600], ["minute", 60]];
@@ -27,12 +27,33 @@ function roughly(seconds) {
 const remark = (text) => html("small", { class: "remark" }, text);
 
 /**
+ * unknownOr returns a text that says that no replica has something, unless one that does not answer may have it.
+ * @param {Replica[]} replicas
+ * @param {string} text
+ */
+function unknownOr(replicas, text) {
+  const silent = replicas.filter(({ health }) => health === "unreachable").map(({ name }) => name);
+  return silent.length > 0 ? [badge("waiting", "unknown"), remark(`no answer from ${silent.join(", ")}`)] : text;
+}
+
+/**
+ * backupProblems says which replicas cannot save or upload their snapshots, and why.
+ * @param {Replica[]} replicas
+ */
+export const backupProblems = (replicas) => replicas.flatMap(({ name, snapshots }) => [
+  snapshots?.failing && `${name} cannot save its snapshots: ${snapshots.problem || "see its log"}.`,
+  snapshots?.upload?.problem && `${name} cannot upload its snapshots: ${snapshots.upload.problem}.`,
+]).filter(Boolean);
+
+const never = "none yet";
+
+/**
  * youngest writes the least of some ages in milliseconds, of which any may be missing.
  * @param {(string | undefined)[]} ages
  */
 function youngest(ages) {
   const least = Math.min(...ages.map((age) => Number(age ?? Infinity)));
-  return least === Infinity ? "none yet" : `${roughly(least / 1000)} ago`;
+  return least === Infinity ? never : `${roughly(least / 1000)} ago`;
 }
 
 /**
@@ -40,10 +61,12 @@ function youngest(ages) {
  * @param {Replica[]} replicas
  */
 export function lastSnapshot(replicas) {
-  if (!replicas.some(({ snapshots }) => snapshots)) return "not scheduled";
+  if (!replicas.some(({ snapshots }) => snapshots)) return unknownOr(replicas, "not scheduled");
   const text = youngest(replicas.map(({ snapshots }) => snapshots?.ageMs));
-  const failing = replicas.filter(({ snapshots }) => snapshots?.failing).map(({ name }) => name);
-  return failing.length > 0 ? [badge("waiting", text), remark(`fails at ${failing.join(", ")}`)] : text;
+  const failing = replicas.filter(({ snapshots }) => snapshots?.failing);
+  const shown = text === never ? unknownOr(replicas, text) : text;
+  if (failing.length === 0) return shown;
+  return [shown === text ? badge("waiting", text) : shown, ...failing.map(({ name, snapshots }) => remark(`fails at ${name}: ${snapshots?.problem || "see its log"}`))];
 }
 
 /**
@@ -53,10 +76,10 @@ export function lastSnapshot(replicas) {
 export function lastUpload(replicas) {
   const uploads = replicas.flatMap(({ name, snapshots }) => (snapshots?.upload ? [{ ...snapshots.upload, name }] : []));
   const [first] = uploads;
-  if (!first) return "no bucket";
+  if (!first) return unknownOr(replicas, "no bucket");
   const text = youngest(uploads.map(({ ageMs }) => ageMs));
   const failing = uploads.filter(({ problem }) => problem);
-  if (failing.length === 0) return [text, remark(`to ${first.url}`)];
+  if (failing.length === 0) return [text === never ? unknownOr(replicas, text) : text, remark(`to ${first.url}`)];
   return [badge("waiting", text), ...failing.map(({ name, problem }) => remark(`fails at ${name}: ${problem}`))];
 }
 
@@ -67,7 +90,7 @@ export function lastUpload(replicas) {
 export function firstExpiry(replicas) {
   const [first] = replicas.flatMap(({ name, firstCertificate }) => (firstCertificate ? [{ ...firstCertificate, name }] : []))
     .toSorted((a, b) => Number(a.notAfterUnixSeconds) - Number(b.notAfterUnixSeconds));
-  if (!first) return "no TLS";
+  if (!first) return unknownOr(replicas, "no TLS");
   const end = Number(first.notAfterUnixSeconds), place = `listener ${first.listener} of ${first.name}`;
   if (end === 0) return [badge("bad", "not valid"), remark(place)];
   if (end >= endless) return "never";

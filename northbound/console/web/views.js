@@ -3,15 +3,10 @@
 import { follow } from "./api.js";
 import { address, badge, figures, html, link, list, note, number, replace } from "./dom.js";
 import { verdict } from "./findings.js";
+import { helpLink } from "./help.js";
 import { groupChoices } from "./parts.js";
 import { grid } from "./table.js";
 import { firstExpiry, lastSnapshot, lastUpload } from "./upkeep.js";
-
-// illness has the words of "slim-cp cluster status". A member that has answered knows a schema.
-function illness(replica) {
-  if (!replica.schema) return "unreachable";
-  return replica.draining ? "stopping" : "unhealthy";
-}
 
 /** @type {(a: {name: string}, b: {name: string}) => number} */
 const byName = (a, b) => a.name.localeCompare(b.name, "en", { numeric: true });
@@ -20,6 +15,11 @@ const byName = (a, b) => a.name.localeCompare(b.name, "en", { numeric: true });
 const withNames = (text, replicas) => replicas
   .filter(({ name }) => replicas.filter((other) => other.name === name).length === 1)
   .reduce((named, { replicaId, name }) => named.replaceAll(replicaId, () => name), text);
+
+const helpByReason = {
+  REASON_REPLICA_UNREACHABLE: "#a-replica-is-down", REASON_REPLICA_DISK_FAILED: "#a-replicas-files-are-damaged", REASON_REPLICA_CORRUPT: "#a-replica-is-fenced",
+};
+const helpFor = ({ reason }) => helpByReason[reason] ?? "#a-replica-lags";
 
 export function cluster(_, signal) {
   const result = html("div");
@@ -33,9 +33,10 @@ export function cluster(_, signal) {
     }),
     status.replicas.length > 0 && html("div", { class: "sheet" }, grid(Object.entries({
       Replica: (replica) => link("events", { q: `replica ${replica.name}` }, replica.name), Role: (replica) => replica.role.replace("REPLICA_ROLE_", "").replace("_", "-").toLowerCase(),
-      Health: (replica) => (replica.healthy ? badge("good", "healthy") : badge("bad", illness(replica))),
+      Health: (replica) => badge(replica.healthy ? "good" : "bad", replica.health),
       Lag: reported("lag"), Sessions: reported("sessions"), Address: (replica) => replica.address,
-      Version: (replica) => replica.version, Problem: (replica) => withNames(replica.problem, status.replicas),
+      Version: (replica) => replica.version,
+      Problem: (replica) => replica.problem && [withNames(replica.problem, status.replicas), " ", helpLink(helpFor(replica))],
     }).map(([heading, show]) => ({ heading, show })), status.replicas.toSorted(byName))),
     status.notes.length > 0 && list(status.notes.map((text) => withNames(text, status.replicas))),
     note(`As replica ${withNames(status.replicaId, status.replicas)} sees it, in term ${number(status.term)} at index ${number(status.index)}. ` +
@@ -51,7 +52,7 @@ export function explain(query, signal) {
     class: "card",
     onsubmit(event) {
       event.preventDefault();
-      location.hash = address("explain", new FormData(event.target));
+      location.hash = address("explain", [...new FormData(event.target)].map(([key, value]) => [key, value.trim()]));
     },
   }, html("h2", {}, question), html("div", { class: "bar" }, fields, html("button", {}, action)));
   if ((query.a && query.b) || (query.name && query.group)) {

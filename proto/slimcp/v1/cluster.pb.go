@@ -2105,8 +2105,10 @@ type ReplicaStatus struct {
 	// The replica's certificate that expires first. Absent if it has no TLS, does not answer, or is
 	// of an older version.
 	FirstCertificate *CertificateExpiry `protobuf:"bytes,20,opt,name=first_certificate,json=firstCertificate,proto3,oneof" json:"first_certificate,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// In one word: healthy, unreachable, stopping or unhealthy.
+	Health        string `protobuf:"bytes,21,opt,name=health,proto3" json:"health,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaStatus) Reset() {
@@ -2277,6 +2279,13 @@ func (x *ReplicaStatus) GetFirstCertificate() *CertificateExpiry {
 		return x.FirstCertificate
 	}
 	return nil
+}
+
+func (x *ReplicaStatus) GetHealth() string {
+	if x != nil {
+		return x.Health
+	}
+	return ""
 }
 
 // EncryptionKeyIDs are the ids of encryption keys, the preferred one first. They reveal nothing
@@ -3899,7 +3908,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"quorumLost\x12\x1d\n" +
 	"\awaiting\x18\r \x01(\tH\x00R\awaiting\x88\x01\x01B\n" +
 	"\n" +
-	"\b_waiting\"\x8e\a\n" +
+	"\b_waiting\"\xa6\a\n" +
 	"\rReplicaStatus\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x12\n" +
@@ -3922,7 +3931,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x06reason\x18\x11 \x01(\x0e2\x11.slimcp.v1.ReasonH\x03R\x06reason\x88\x01\x01\x12I\n" +
 	"\x0fencryption_keys\x18\x12 \x01(\v2\x1b.slimcp.v1.EncryptionKeyIDsH\x04R\x0eencryptionKeys\x88\x01\x01\x12>\n" +
 	"\tsnapshots\x18\x13 \x01(\v2\x1b.slimcp.v1.SnapshotScheduleH\x05R\tsnapshots\x88\x01\x01\x12N\n" +
-	"\x11first_certificate\x18\x14 \x01(\v2\x1c.slimcp.v1.CertificateExpiryH\x06R\x10firstCertificate\x88\x01\x01B\x12\n" +
+	"\x11first_certificate\x18\x14 \x01(\v2\x1c.slimcp.v1.CertificateExpiryH\x06R\x10firstCertificate\x88\x01\x01\x12\x16\n" +
+	"\x06health\x18\x15 \x01(\tR\x06healthB\x12\n" +
 	"\x10_last_contact_msB\b\n" +
 	"\x06_readyB\x16\n" +
 	"\x14_certificate_unnamedB\t\n" +

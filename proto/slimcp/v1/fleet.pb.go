@@ -709,6 +709,7 @@ type NameInfo struct {
 	ChangedUnixNanos int64    `protobuf:"varint,5,opt,name=changed_unix_nanos,json=changedUnixNanos,proto3" json:"changed_unix_nanos,omitempty"` // when an announcer last came or went
 	Rule             string   `protobuf:"bytes,6,opt,name=rule,proto3" json:"rule,omitempty"`                                                    // pattern of the rule that applies; empty if none does
 	Refusal          string   `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`                                              // why the rule refuses the oldest refused announcer, in plain words
+	State            string   `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`                                                  // ANNOUNCED, REFUSED, PARTLY_REFUSED or WOULD_BE_REFUSED
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -788,6 +789,13 @@ func (x *NameInfo) GetRule() string {
 func (x *NameInfo) GetRefusal() string {
 	if x != nil {
 		return x.Refusal
+	}
+	return ""
+}
+
+func (x *NameInfo) GetState() string {
+	if x != nil {
+		return x.State
 	}
 	return ""
 }
@@ -1367,7 +1375,7 @@ const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"\x11ListNamesResponse\x12)\n" +
 	"\x05names\x18\x01 \x03(\v2\x13.slimcp.v1.NameInfoR\x05names\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12#\n" +
-	"\x04next\x18\x03 \x01(\v2\x0f.slimcp.v1.NameR\x04next\"\xc7\x01\n" +
+	"\x04next\x18\x03 \x01(\v2\x0f.slimcp.v1.NameR\x04next\"\xdd\x01\n" +
 	"\bNameInfo\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x12\x1d\n" +
@@ -1376,7 +1384,8 @@ const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"\x06groups\x18\x04 \x03(\tR\x06groups\x12,\n" +
 	"\x12changed_unix_nanos\x18\x05 \x01(\x03R\x10changedUnixNanos\x12\x12\n" +
 	"\x04rule\x18\x06 \x01(\tR\x04rule\x12\x18\n" +
-	"\arefusal\x18\a \x01(\tR\arefusal\"\xda\x01\n" +
+	"\arefusal\x18\a \x01(\tR\arefusal\x12\x14\n" +
+	"\x05state\x18\b \x01(\tR\x05state\"\xda\x01\n" +
 	"\x11ListEventsRequest\x12(\n" +
 	"\x10since_unix_nanos\x18\x01 \x01(\x03R\x0esinceUnixNanos\x12*\n" +
 	"\x05kinds\x18\x02 \x03(\x0e2\x14.slimcp.v1.EventKindR\x05kinds\x12\x16\n" +

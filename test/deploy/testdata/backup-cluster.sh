@@ -26,7 +26,7 @@ scp() {
 # systemctl start|reload|kill acts on the replica of $machine, which gets that machine's folder and address.
 systemctl() {
   local files=$PWD/machines/$machine
-  sed -E "s#/(etc|var)/#$files&#g; s#0\.0\.0\.0:#127.0.0.1${machine#cp-}:#" "$files/etc/slim-cp/slim-cp.yaml" > "$files/next.yaml"
+  sed -E "s#/(etc|run|var)/#$files&#g; s#0\.0\.0\.0:#127.0.0.1${machine#cp-}:#" "$files/etc/slim-cp/slim-cp.yaml" > "$files/next.yaml"
   mv "$files/next.yaml" "$files/slim-cp.yaml"
   case $1 in
   start)

@@ -5,6 +5,10 @@ northbound:
   tls:
     source: {type: file, cert: {{.KeysAt}}/server.pem, key: {{.KeysAt}}/server.key}
     client_ca: {type: file, path: {{.KeysAt}}/operator-ca.pem}
+{{- if not .SharesKey}}
+# Root needs no credentials for commands on this machine.
+local_socket: "unix:///run/slim-cp/api.sock"
+{{- end}}
 southbound:
   endpoint: "0.0.0.0:50052"
   tls:

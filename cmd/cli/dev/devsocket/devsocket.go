@@ -64,6 +64,7 @@ type ActionResult struct {
 	Replicas []string `json:"replicas" yaml:"replicas"`               // the replicas that were killed or started
 	Leader   string   `json:"leader" yaml:"leader"`                   // the leader after the action; empty without a quorum
 	Nodes    []string `json:"nodes,omitempty" yaml:"nodes,omitempty"` // the simulated nodes that were killed or started, if the action named nodes
+	Changed  bool     `json:"changed" yaml:"changed"`                 // whether any of them was not killed or started before
 }
 
 // Listen makes the folder of a new cluster, which the caller removes, and listens in it. It also

@@ -12,6 +12,7 @@ replicas:
   - address: cp-1.example:50053
     applied_index: 120
     draining: false
+    health: healthy
     healthy: true
     lag: 0
     name: cp-1
@@ -25,6 +26,7 @@ replicas:
   - address: cp-2.example:50053
     applied_index: 119
     draining: false
+    health: healthy
     healthy: true
     lag: 1
     last_contact_ms: 40
@@ -39,6 +41,7 @@ replicas:
   - address: cp-3.example:50053
     applied_index: 0
     draining: false
+    health: unreachable
     healthy: false
     lag: 0
     name: cp-3
@@ -51,6 +54,7 @@ replicas:
   - address: cp-4.example:50053
     applied_index: 120
     draining: false
+    health: healthy
     healthy: true
     lag: 0
     last_contact_ms: 1500

@@ -1,0 +1,181 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/spf13/cobra"
+)
+
+// listOutput prints a list. It encodes each row as it is added, and keeps only those bytes, compressed.
+// Nothing is written before the list is whole: a list that fails then prints nothing and can be fetched
+// from another replica, and a slow reader, such as a pager, does not keep the call open.
+type listOutput struct {
+	encoder rowEncoder
+	// sortColumn is the index of the column of --sort, or -1. The rows then wait in unsorted.
+	sortColumn int
+	descending bool
+	unsorted   []keyedRow
+	rows       rowBuffer
+	count      int
+	scratch    []byte
+	err        error
+}
+
+type keyedRow struct {
+	key     string
+	encoded []byte
+}
+
+// rowEncoder is one format of a list.
+type rowEncoder interface {
+	// appendItem appends the encoded item to a buffer.
+	appendItem(to []byte, item listItem) ([]byte, error)
+	// write writes the list. Each block of encoded has whole items.
+	write(out io.Writer, list listing, count int, encoded iter.Seq[[]byte]) error
+}
+
+func (t *commandTree) newListOutput(command *cobra.Command, list listing) (*listOutput, error) {
+	o := &listOutput{}
+	switch t.format {
+	case formatTable, formatWide:
+		o.encoder = newTableEncoder(list, t.tableStyle(command))
+	case formatName:
+		o.encoder = nameEncoder{}
+	case formatYAML:
+		o.encoder = &yamlEncoder{known: map[any]string{}}
+	default:
+		o.encoder = newJSONEncoder(t.format)
+	}
+	var err error
+	o.sortColumn, o.descending, err = list.sortColumn(t.sortBy)
+	return o, err
+}
+
+// needsCells reports whether the cells of an item are used. A long list saves formatting them if not.
+func (o *listOutput) needsCells() bool {
+	_, isTable := o.encoder.(*tableEncoder)
+	return isTable || o.sortColumn >= 0
+}
+
+// add appends an item. finish returns any error.
+func (o *listOutput) add(item listItem) {
+	if o.err != nil {
+		return
+	}
+	o.count++
+	o.scratch, o.err = o.encoder.appendItem(o.scratch[:0], item)
+	if o.sortColumn >= 0 {
+		o.unsorted = append(o.unsorted, keyedRow{sortValue(item.rows[0][o.sortColumn]), bytes.Clone(o.scratch)})
+	} else {
+		o.rows.add(o.scratch)
+	}
+}
+
+// finish writes the items that were added, with the heading and the footer of list.
+func (t *commandTree) finish(command *cobra.Command, o *listOutput, list listing) error {
+	if o.err != nil {
+		return fmt.Errorf("encode the answer as %s: %w", t.format, o.err)
+	}
+	if o.count == 0 {
+		if err := t.checkGroup(command); err != nil {
+			return err
+		}
+	}
+	slices.SortStableFunc(o.unsorted, func(a, b keyedRow) int {
+		if o.descending {
+			a, b = b, a
+		}
+		return compareNaturally(a.key, b.key)
+	})
+	for _, row := range o.unsorted {
+		o.rows.add(row.encoded)
+	}
+	out := bufio.NewWriterSize(command.OutOrStdout(), blockBytes)
+	if err := cmp.Or(o.encoder.write(out, list, o.count, o.rows.blocks), out.Flush()); err != nil {
+		return fmt.Errorf("write output: %w", err)
+	}
+	return nil
+}
+
+// print writes a listing in the chosen order and format.
+func (t *commandTree) print(command *cobra.Command, list listing) error {
+	o, err := t.newListOutput(command, list)
+	if err != nil {
+		return err
+	}
+	for _, item := range list.items {
+		o.add(item)
+	}
+	return t.finish(command, o, list)
+}
+
+// blockBytes is how many bytes of rows are compressed together.
+const blockBytes = 64 << 10
+
+// rowBuffer keeps encoded rows in compressed blocks. Rows are much alike, so they shrink tenfold.
+type rowBuffer struct {
+	compressed    [][]byte
+	last, scratch []byte
+}
+
+func (b *rowBuffer) add(row []byte) {
+	if b.last = append(b.last, row...); len(b.last) >= blockBytes {
+		b.scratch = s2.Encode(b.scratch[:cap(b.scratch)], b.last)
+		b.compressed, b.last = append(b.compressed, bytes.Clone(b.scratch)), b.last[:0]
+	}
+}
+
+// blocks yields the rows in their order. A block is valid until the next one.
+func (b *rowBuffer) blocks(yield func([]byte) bool) {
+	for _, block := range b.compressed {
+		b.scratch, _ = s2.Decode(b.scratch[:cap(b.scratch)], block) // It cannot fail for what add has encoded.
+		if !yield(b.scratch) {
+			return
+		}
+	}
+	yield(b.last)
+}
+
+// writeBlocks writes the blocks without the first skip bytes of the first.
+func writeBlocks(out io.Writer, blocks iter.Seq[[]byte], skip int) error {
+	for block := range blocks {
+		if _, err := out.Write(block[skip:]); err != nil {
+			return err
+		}
+		skip = 0
+	}
+	return nil
+}
+
+// nameEncoder is the format "name": each name once, on a line of its own.
+type nameEncoder struct{}
+
+func (nameEncoder) appendItem(to []byte, item listItem) ([]byte, error) {
+	if item.name == "" || item.name == absent {
+		return to, nil
+	}
+	return append(append(to, printable(item.name)...), '\n'), nil
+}
+
+func (nameEncoder) write(out io.Writer, _ listing, _ int, encoded iter.Seq[[]byte]) error {
+	seen := map[string]bool{}
+	for block := range encoded {
+		for line := range bytes.Lines(block) {
+			if seen[string(line)] {
+				continue
+			}
+			seen[string(line)] = true
+			if _, err := out.Write(line); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,29 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net"
+)
+
+// localSocket is where a generated replica serves root and its own group.
+var localSocket = "/run/slim-cp/api.sock"
+
+// needsPortAnnotation marks a command that derives other addresses from the server's host.
+const needsPortAnnotation = "needs-port"
+
+// tryLocalSocket returns the endpoint with the address of the replica on this machine, if nothing at all is
+// configured and the user may use its socket. An endpoint with credentials is meant for a port.
+func tryLocalSocket(ctx context.Context, usual endpoint) endpoint {
+	if !usual.isDefault || usual.TLS != nil || usual.Authorization != "" {
+		return usual
+	}
+	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "unix", localSocket)
+	if err == nil {
+		_ = conn.Close()
+		usual.Address, usual.Proxy, usual.isDefault = "unix://"+localSocket, nil, false
+	}
+	usual.deniedLocalSocket = errors.Is(err, fs.ErrPermission)
+	return usual
+}

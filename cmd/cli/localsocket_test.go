@@ -1,0 +1,30 @@
+package cli
+
+import (
+	"crypto/tls"
+	"strings"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/internal/network/dial"
+)
+
+func TestCommandsTryTheLocalSocketOnlyIfNothingIsConfigured(t *testing.T) {
+	isolate(t)
+	local, named := &stub{}, &stub{}
+	localSocket = strings.TrimPrefix(serveUnix(t, local), "unix://")
+	if got := run(t, Options{}, "segment", "list"); got.code != ExitDone || local.calls() != 1 {
+		t.Fatalf("%d calls at the socket: %+v", local.calls(), got)
+	}
+	runLine(t, serve(t, named), "segment list", ExitDone)
+	for name, c := range map[string]endpoint{
+		"credentials": {isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer, Authorization: "Bearer x"}},
+		"TLS":         {isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer, TLS: &tls.Config{MinVersion: tls.VersionTLS13}}},
+	} {
+		if got := tryLocalSocket(t.Context(), c); got.Address != DefaultServer {
+			t.Errorf("with %s the command asks %s", name, got.Address)
+		}
+	}
+	if local.calls() != 1 || named.calls() != 1 {
+		t.Errorf("%d calls at the socket, and %d at the server that was named", local.calls(), named.calls())
+	}
+}

@@ -496,7 +496,7 @@ async function traffic() {
   await page.route("**/api/cluster?*", (route) => answered.then(() => route.fulfill({ json: cluster })));
   await see("#alert", "has not answered for");
   answer();
-  await page.locator("#alert p").waitFor({ state: "detached" });
+  await page.locator("#alert .bad").waitFor({ state: "detached" });
 }
 
 async function token() {
@@ -509,14 +509,14 @@ async function token() {
     await see("#alert", answer);
   }
   await page.reload();
-  await see("main", "No node has registered");
+  await see("main", "cannot tell what there is: no cluster");
   await open("Audit");
   await see("main", 'requires the role operator, and "ada" has the role reader');
   await inspect("audit-refused");
   await press("Use another token");
   await page.getByLabel("Token", { exact: true }).fill(process.env.OPERATOR_TOKEN);
   await page.keyboard.press("Enter");
-  await see("main", "There are no changes");
+  await see(".sheet", "cannot tell what there is");
 }
 
 async function proxied() {

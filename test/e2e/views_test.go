@@ -139,7 +139,7 @@ func compareFormats(t *testing.T, d *process.Desk, list string) error {
 }
 
 func wordsOf(text string) []string {
-	return strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return strings.ContainsRune(" \n,()_↔", r) })
+	return strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return strings.ContainsRune(" \n,;:()[]_↔\"\\", r) })
 }
 
 // factsOf returns the words of a JSON value, also in the forms that a table gives to times, rates and lengths.

@@ -38,9 +38,9 @@ function showFleet({ answer }) {
  * doubtOf says why the state of the replica that answers may not be that of the fleet, or "".
  * @param {Cluster} status
  */
-function doubtOf({ replicaId, leaderId, quorumLost, replicas }) {
+function doubtOf({ clusterId, replicaId, leaderId, quorumLost, replicas }) {
   if (quorumLost) return "quorum lost";
-  if (!replicas.some((replica) => replica.replicaId === leaderId)) return "no leader";
+  if (!replicas.some((replica) => replica.replicaId === leaderId)) return clusterId ? "no leader" : "no cluster";
   const own = replicas.find((replica) => replica.replicaId === replicaId);
   return own?.healthy && own.ready !== false ? "" : "not up to date";
 }

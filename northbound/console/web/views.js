@@ -36,7 +36,7 @@ export function cluster(_, signal) {
       Health: (replica) => badge(replica.healthy ? "good" : "bad", replica.health),
       Lag: reported("lag"), Sessions: reported("sessions"), Address: (replica) => replica.address,
       Version: (replica) => replica.version,
-      Problem: (replica) => replica.problem && [withNames(replica.problem, status.replicas), " ", helpLink(helpFor(replica))],
+      Problem: (replica) => replica.problem && [withNames(replica.problem, status.replicas), html("div", {}, helpLink(helpFor(replica)))],
     }).map(([heading, show]) => ({ heading, show })), status.replicas.toSorted(byName))),
     status.notes.length > 0 && list(status.notes.map((text) => withNames(text, status.replicas))),
     note(`As replica ${withNames(status.replicaId, status.replicas)} sees it, in term ${number(status.term)} at index ${number(status.index)}. ` +

@@ -51,7 +51,7 @@ func (t *commandTree) newListOutput(command *cobra.Command, list listing) (*list
 	case formatYAML:
 		o.encoder = &yamlEncoder{known: map[any]string{}}
 	default:
-		o.encoder = newJSONEncoder(t.format)
+		o.encoder = &jsonEncoder{format: t.format}
 	}
 	var err error
 	o.sortColumn, o.descending, err = list.sortColumn(t.sortBy)

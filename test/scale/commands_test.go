@@ -29,7 +29,7 @@ var (
 		"status", "cluster status", "node list", "group list", "link list", "segment list", "name list", "route list",
 		"route list -g site-1", "route list -n site-1/node", "connection list -n hub-a/node", "node show hub-a/node",
 		"events", "audit list", "eviction list", "invitation list", "topology show", "whoami", "log-level",
-		"explain link hub-a site-1", "explain route org/site-2/app-1 site-1", "snapshot save --force state.snapshot",
+		"explain link hub-a site-1", "explain route org/site-2/app-1 site-1", "snapshot save state.snapshot",
 	}
 	changes = [][2]string{
 		{"group add spare " + secretOf("spare"), "group remove spare"},

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -84,7 +85,11 @@ func costsOf(b *testing.B, binaries process.Binaries, size [2]int, allRoutes boo
 	f.moveBy(f.boot)
 	f.awaitWhole()
 	f.awaitQuiet()
-	t := &timer{B: b, replica: f.members[0], program: binaries.Path("slim-cp"), folder: b.TempDir()}
+	t := &timer{B: b, replica: f.members[0], program: filepath.Join(b.TempDir(), "slim-cp"), folder: b.TempDir()}
+	// Both versions run from a copy, since the way that a file was written changes its resident size by 6 MB.
+	if err := os.WriteFile(t.program, must.Value(os.ReadFile(binaries.Path("slim-cp"))), 0o700); err != nil { //nolint:gosec // It is a program.
+		b.Fatal(err)
+	}
 	add := func(what string, pause time.Duration, do func() (client, clientMB float64)) {
 		if regexp.MustCompile(*only).MatchString(what) {
 			costs = append(costs, t.least(what, pause, do))

@@ -123,3 +123,18 @@ func TestOlderSchemaKeepsNoFlagOfFlow(t *testing.T) {
 	h.expectPath(appName("c", 1), "a", "b", "c")
 	h.check() // which refuses such marks
 }
+
+// A replica of an earlier version drops the cause, so the states would differ.
+func TestCauseOfAFailedDialIsStoredFromItsSchemaOn(t *testing.T) {
+	for schema, want := range map[uint32]bool{failedDialSchema - 1: false, failedDialSchema: true} {
+		h, _ := flowingRing(t, schema)
+		h.register("e", "n1")
+		h.must(mesh())
+		link := h.between("a", "e")
+		ack := refused(link, "tunnel")
+		ack.FailedDial = &slimcppb.FailedDial{TunnelWithoutProxy: true}
+		h.must(reconciledCommand(link.SourceNode, h.commandSession(link.SourceNode), 0, ack))
+		h.reopen()
+		equal(t, "the link has the cause", h.link(link.ID).FailedDial.GetTunnelWithoutProxy(), want)
+	}
+}

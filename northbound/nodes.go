@@ -54,7 +54,7 @@ func (s *Service) ListNodeRows(_ *controlplanepb.NodeListRequest, stream grpc.Se
 	for entry, node := range nodeEntries(view, s.uncommittedNodeIDs(stream)) {
 		var row *slimcppb.NodeRow
 		if node == nil {
-			row = rows.NodeOfEntry(entry)
+			row = rows.ReturnedNode(view, entry)
 		} else {
 			row = rows.Node(view, node, entry, s.sidecarOf(node))
 		}

@@ -131,6 +131,14 @@ func (s *Service) RemoveTopologyLink(ctx context.Context, request *controlplanep
 				return slices.DeleteFunc(edges, func(edge [2]string) bool { return edge == edgeOf(a, b) })
 			})
 		},
+		isDone: func(view *fsm.View) bool {
+			wasRemoved := func(a, b string) bool {
+				return wasMadeBefore(view, "remove topology link", "group_a", a, "group_b", b, "segment", segment)
+			}
+			return !view.ConfigManaged() && (wasRemoved(a, b) || wasRemoved(b, a)) && !slices.ContainsFunc(view.Segments(), func(s fsm.SegmentInfo) bool {
+				return s.Name == segment && slices.Contains(s.Edges, edgeOf(a, b))
+			})
+		},
 		command: &slimcppb.Command{Payload: &slimcppb.Command_RemoveEdge{
 			RemoveEdge: &slimcppb.RemoveEdge{Segment: segment, GroupA: a, GroupB: b},
 		}},

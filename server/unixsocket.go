@@ -29,6 +29,7 @@ func listenNorth(network, address string) (net.Listener, error) {
 // since the same generated file also runs in containers that cannot write there.
 func (s *Server) listenLocal(service *northbound.Service) []*grpcServer {
 	settings := config.Listener{Key: "local_socket", Endpoint: config.Endpoint{Network: "unix", Address: s.settings.LocalSocket}, TLS: config.ServerTLS{Insecure: true}}
+	settings.Auth.Type = config.AuthNone
 	path := settings.Endpoint.Address
 	if path == "" || slices.ContainsFunc(s.settings.Northbound, func(l config.Listener) bool { return l.Endpoint == settings.Endpoint }) {
 		return nil

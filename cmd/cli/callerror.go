@@ -111,7 +111,9 @@ func (e endpoint) connectionHint(failure dial.CallFailure, v vocabulary) string 
 	own, now := e.firstExpiringCertificate(), time.Now()
 	switch {
 	case e.deniedLocalSocket:
-		return "only root may use the socket of this machine's replica: use sudo, or a context"
+		return "use a context with your credentials, or sudo for " + localSocket
+	case e.deadLocalSocket && !failure.HungUp:
+		return "this machine's replica is not running: nothing listens at " + localSocket
 	case e.TLS == nil && failure.HungUp:
 		return "the server may want TLS: " + v.tlsHint + "; or this is not its northbound port"
 	case e.TLS == nil:

@@ -77,7 +77,9 @@ func submitAndPrint[Request, Response any](t *commandTree, command *cobra.Comman
 	if noted, ok := any(answer).(interface{ GetNotes() []string }); ok {
 		notes = noted.GetNotes()
 	}
-	return t.printMessage(command, indented(sentence+t.unchangedRemark(), notes), any(answer).(proto.Message), name)
+	// The sentence is not abbreviated, since it quotes what the user has typed.
+	text := printable(sentence) + t.unchangedRemark() + t.displayText(command.OutOrStdout(), indented("", notes))
+	return writeOutput(command, text, t.format.document(t.withChanged(any(answer).(proto.Message))), []string{name})
 }
 
 // streamMethod is a method of client that answers with a stream.
@@ -93,11 +95,12 @@ func fetchAll[Request, Entry any](t *commandTree, command *cobra.Command, action
 }
 
 // readRows reads a list by RowService. slimctl uses upstream's API instead, and so does slim-cp at a
-// replica that is not upgraded yet.
+// replica that is not upgraded yet, which sets lacksRows.
 func (t *commandTree) readRows(command *cobra.Command, action string, own, upstream func(context.Context, client) error) error {
 	return t.connect(command, 0, action, func(ctx context.Context, c client) error {
 		if t.vocabulary.isSlimCP {
-			if err := own(ctx, c); status.Code(err) != codes.Unimplemented {
+			err := own(ctx, c)
+			if t.lacksRows = status.Code(err) == codes.Unimplemented; !t.lacksRows {
 				return err
 			}
 		}

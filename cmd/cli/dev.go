@@ -63,9 +63,10 @@ func (t *commandTree) endpoints(command *cobra.Command) ([]endpoint, error) {
 }
 
 // findDevCluster returns a running dev cluster to use in place of the endpoint. It does so only for the
-// default endpoint without TLS, and only if that endpoint refuses connections.
+// default endpoint without TLS, and only if that endpoint refuses connections. It never does so in place
+// of this machine's replica, whose death the dev cluster's answers would hide.
 func findDevCluster(ctx context.Context, usual endpoint) (devsocket.Cluster, bool) {
-	if !usual.isDefault || usual.TLS != nil {
+	if !usual.isDefault || usual.TLS != nil || usual.deadLocalSocket {
 		return devsocket.Cluster{}, false
 	}
 	clusters := devsocket.Find(ctx)

@@ -36,9 +36,10 @@ type extended struct {
 	keys    map[string]any
 }
 
-// withRow returns a row's entry with the row's other fields as further keys, or for slimctl only the entry.
+// withRow returns a row's entry with the row's other fields as further keys, or only the entry for slimctl
+// and if the replica has sent no rows.
 func (t *commandTree) withRow(entry, row proto.Message) any {
-	if !t.vocabulary.isSlimCP || t.format.isHumanReadable() {
+	if !t.vocabulary.isSlimCP || t.lacksRows || t.format.isHumanReadable() {
 		return entry
 	}
 	keys := map[string]any{}

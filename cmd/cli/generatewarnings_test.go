@@ -177,7 +177,7 @@ func TestGenerateSaysWhatItRemoves(t *testing.T) {
 	wantNoParts(t, refused.stdout+refused.stderr, "is removed")
 
 	byHand := generateLine(t, "--remove by-hand")
-	wantOutcome(t, byHand, ExitDone)
+	wantOutcome(t, byHand, ExitFailed)
 	wantParts(t, byHand.stderr, `"by-hand" keeps the role operator`, "all-replicas.yaml")
 }
 

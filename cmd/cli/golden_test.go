@@ -111,7 +111,7 @@ func TestGolden(t *testing.T) {
 						t.Fatalf("exit code %d, stderr %q; want %d and nothing", got.code, got.stderr, ExitDone)
 					}
 					folder := dialect.folder
-					hasRows := folder == "slim-cp" && !variant.empty && slices.Contains([]string{"node-list", "group-list", "link-list", "link-list-all"}, c.file)
+					hasRows := folder == "slim-cp" && !variant.empty && slices.Contains([]string{"node-list", "group-list", "link-list", "link-list-all", "segment-list"}, c.file)
 					if variant.output != "table" && !hasRows { // Only the rows of slim-cp have more than upstream's entries.
 						folder = "documents"
 					}

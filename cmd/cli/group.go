@@ -115,7 +115,11 @@ func (t *commandTree) setGroupSecret(command *cobra.Command, word groupTermAndRP
 func (t *commandTree) removeGroup(command *cobra.Command, word groupTermAndRPCs, name string) error {
 	action, text := "remove "+word.singular+" "+name, fmt.Sprintf("%s '%s' removed (all nodes disconnected)", word.capitalized, name)
 	if t.vocabulary.isSlimCP {
-		return submitAndPrint(t, command, action, &slimcppb.RemoveSecretRequest{Group: name}, client.RemoveSecret, text, name)
+		err := submitAndPrint(t, command, action, &slimcppb.RemoveSecretRequest{Group: name}, client.RemoveSecret, text, name)
+		if err == nil && t.report.changed.Load() == nil {
+			warn(command, `the replica is of an earlier version, which takes any name: check with "group list" that the group is gone`)
+		}
+		return err
 	}
 	before, err := t.fetchGroups(command, action, word)
 	if err == nil {

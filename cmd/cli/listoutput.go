@@ -9,7 +9,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/klauspost/compress/s2"
+	"github.com/klauspost/compress/snappy"
 	"github.com/spf13/cobra"
 )
 
@@ -83,6 +83,9 @@ func (t *commandTree) finish(command *cobra.Command, o *listOutput, list listing
 	if o.err != nil {
 		return fmt.Errorf("encode the answer as %s: %w", t.format, o.err)
 	}
+	if t.lacksRows {
+		warn(command, "the replica is of an earlier version, so this list lacks states, sidecars, mTLS and traffic: read them with the slim-cp of that version")
+	}
 	if o.count == 0 {
 		if err := t.checkGroup(command); err != nil {
 			return err
@@ -127,7 +130,7 @@ type rowBuffer struct {
 
 func (b *rowBuffer) add(row []byte) {
 	if b.last = append(b.last, row...); len(b.last) >= blockBytes {
-		b.scratch = s2.Encode(b.scratch[:cap(b.scratch)], b.last)
+		b.scratch = snappy.Encode(b.scratch[:cap(b.scratch)], b.last)
 		b.compressed, b.last = append(b.compressed, bytes.Clone(b.scratch)), b.last[:0]
 	}
 }
@@ -135,7 +138,7 @@ func (b *rowBuffer) add(row []byte) {
 // blocks yields the rows in their order. A block is valid until the next one.
 func (b *rowBuffer) blocks(yield func([]byte) bool) {
 	for _, block := range b.compressed {
-		b.scratch, _ = s2.Decode(b.scratch[:cap(b.scratch)], block) // It cannot fail for what add has encoded.
+		b.scratch, _ = snappy.Decode(b.scratch[:cap(b.scratch)], block) // It cannot fail for what add has encoded.
 		if !yield(b.scratch) {
 			return
 		}

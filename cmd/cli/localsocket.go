@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"net"
+	"syscall"
 )
 
 // localSocket is where a generated replica serves root and its own group.
@@ -24,6 +25,6 @@ func tryLocalSocket(ctx context.Context, usual endpoint) endpoint {
 		_ = conn.Close()
 		usual.Address, usual.Proxy, usual.isDefault = "unix://"+localSocket, nil, false
 	}
-	usual.deniedLocalSocket = errors.Is(err, fs.ErrPermission)
+	usual.deniedLocalSocket, usual.deadLocalSocket = errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.ECONNREFUSED)
 	return usual
 }

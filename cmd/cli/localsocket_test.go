@@ -2,6 +2,8 @@ package cli
 
 import (
 	"crypto/tls"
+	"net"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -26,5 +28,21 @@ func TestCommandsTryTheLocalSocketOnlyIfNothingIsConfigured(t *testing.T) {
 	}
 	if local.calls() != 1 || named.calls() != 1 {
 		t.Errorf("%d calls at the socket, and %d at the server that was named", local.calls(), named.calls())
+	}
+}
+
+// A dev cluster that answered in place of a dead replica would pass every check.
+func TestADeadLocalReplicaIsNamedAndNotReplaced(t *testing.T) {
+	isolate(t)
+	localSocket = filepath.Join(t.TempDir(), "s")
+	port, err := net.ListenUnix("unix", &net.UnixAddr{Name: localSocket, Net: "unix"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	port.SetUnlinkOnClose(false)
+	_ = port.Close()
+	got := tryLocalSocket(t.Context(), endpoint{isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer}})
+	if hint := got.connectionHint(dial.CallFailure{}, SlimCP.vocabulary()); !got.deadLocalSocket || !strings.Contains(hint, "replica is not running") {
+		t.Errorf("the hint is %q", hint)
 	}
 }

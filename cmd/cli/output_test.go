@@ -163,7 +163,9 @@ func TestLongValuesAreShortened(t *testing.T) {
 
 func TestNodeListWarnsOfDuplicateIDs(t *testing.T) {
 	isolate(t)
-	got := runLine(t, serve(t, &crowded{}), "node list -o json", ExitDone)
+	server := &crowded{}
+	server.earlier = true // Only upstream's list has the ids in its trailer.
+	got := runLine(t, serve(t, server), "node list -o json", ExitDone)
 	wantParts(t, got.stderr, `Warning: two processes use the id gamma/g\x1b;`)
 	if !json.Valid([]byte(got.stdout)) {
 		t.Errorf("the warning spoils the document:\n%s", got.stdout)

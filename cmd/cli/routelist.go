@@ -63,6 +63,7 @@ func (t *commandTree) listRoutes(command *cobra.Command, filter filterFlags) err
 		stream, err := c.ListRoutes(ctx, request)
 		return receiveEach(stream, err, routes.add)
 	})
+	t.lacksRows = false // A page has nothing but upstream's entries.
 	if err == nil && routes.received == 0 {
 		err = t.checkFilter(command, "list routes", filter)
 	}

@@ -57,7 +57,11 @@ func (t *commandTree) listSegments(command *cobra.Command) error {
 	for _, segment := range segments {
 		groups := segment.GetDomains()
 		edges := mapSlice(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) string { return pairText(edge.GetDomainA(), edge.GetDomainB()) })
-		list.add(segment, segment.GetName(), t.wordsCell(groups, absent), t.wordsCell(edges, absent), strconv.Itoa(len(groups)), strconv.Itoa(len(edges)))
+		var entry any = segment
+		if t.vocabulary.isSlimCP {
+			entry = extended{segment, map[string]any{"group_count": len(groups), "link_count": len(edges)}}
+		}
+		list.add(entry, segment.GetName(), t.wordsCell(groups, absent), t.wordsCell(edges, absent), strconv.Itoa(len(groups)), strconv.Itoa(len(edges)))
 	}
 	return t.print(command, list)
 }

@@ -32,6 +32,8 @@ type endpoint struct {
 	isDefault bool
 	// deniedLocalSocket is true if this machine has a replica whose socket the user may not open.
 	deniedLocalSocket bool
+	// deadLocalSocket is true if the socket is there, but its replica is not running.
+	deadLocalSocket bool
 }
 
 // serverPool sends calls to the first available of several endpoints. It is not safe for concurrent use.

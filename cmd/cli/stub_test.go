@@ -32,6 +32,8 @@ type stub struct {
 	slimcppb.UnimplementedTrafficServiceServer
 
 	empty bool
+	// earlier makes it a replica that has no rows, and does not say whether a removal has changed anything.
+	earlier bool
 	// fail, if set, is the answer to every call.
 	fail error
 	// hang makes every call wait for its deadline.
@@ -291,6 +293,9 @@ func (s *stub) SetSecret(ctx context.Context, request *slimcppb.SetSecretRequest
 }
 
 func (s *stub) RemoveSecret(ctx context.Context, request *slimcppb.RemoveSecretRequest) (*slimcppb.SiteChange, error) {
+	if !s.earlier {
+		_ = grpc.SetHeader(ctx, metadata.Pairs(changedKey, "true"))
+	}
 	return &slimcppb.SiteChange{}, s.note(ctx, "RemoveSecret", request)
 }
 
@@ -394,6 +399,8 @@ func serveUntil(t *testing.T, s services, options ...grpc.ServerOption) (string,
 	}
 	if lists, ok := s.(slimcppb.RowServiceServer); ok {
 		slimcppb.RegisterRowServiceServer(server, lists)
+	} else if base, ok := s.(interface{ isEarlier() bool }); ok && !base.isEarlier() {
+		slimcppb.RegisterRowServiceServer(server, rowsOfEntries{entries: s})
 	}
 	stopped := make(chan struct{})
 	go func() {

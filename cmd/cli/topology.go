@@ -73,7 +73,8 @@ func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
 	if len(preview.GetKeys()) == 0 {
 		return preview.GetChanges()
 	}
-	return append(mapSlice(preview.GetKeys(), fleetdoc.FormatChange), preview.GetConsequences()...)
+	consequences := filterSlice(preview.GetChanges(), func(line string) bool { return !slices.Contains(preview.GetSummaries(), line) })
+	return append(mapSlice(preview.GetKeys(), fleetdoc.FormatChange), consequences...)
 }
 
 func (t *commandTree) applyTopology(command *cobra.Command, flags topologyApplyFlags) error {

@@ -100,6 +100,7 @@ type commandTree struct {
 	watch               bool
 	verbose             bool
 	warnedOfFiles       bool // true once the warnings about the client's files are printed
+	lacksRows           bool // true if a list has come from a replica without RowService
 	groupFilter, sortBy string
 }
 

@@ -12,6 +12,9 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
+// drained marks a node that an operator has drained.
+const drained = "drained"
+
 // NodeState returns the row of a node with only its state, its marks and its sidecar. report is that of
 // the sidecar, and may be nil.
 func NodeState(node *fsm.Node, report *slimcppb.SidecarReport) *slimcppb.NodeRow {
@@ -20,7 +23,7 @@ func NodeState(node *fsm.Node, report *slimcppb.SidecarReport) *slimcppb.NodeRow
 		row.Marks = append(row.Marks, mark)
 	}
 	if node.Drained() {
-		row.Marks = append(row.Marks, "drained")
+		row.Marks = append(row.Marks, drained)
 	}
 	if diagnose.IsOnlyCutOff(node) && !node.LastSession.At.IsZero() {
 		row.CutOffSinceUnixNanos = node.LastSession.At.UnixNano()
@@ -33,6 +36,18 @@ func Node(view *fsm.View, node *fsm.Node, entry *controlplanepb.NodeEntry, repor
 	row := NodeState(node, report)
 	row.Entry, row.Mtls = entry, usesMTLSForLinks(view, node)
 	row.Auth = authOf(ShownListener(entry), row.GetMtls())
+	return row
+}
+
+// ReturnedNode returns the row of a node that has a stream to this replica, although the state does not
+// say so yet. What the state knows from the node's earlier session still holds.
+func ReturnedNode(view *fsm.View, entry *controlplanepb.NodeEntry) *slimcppb.NodeRow {
+	node, known := view.Node(entry.GetId())
+	if !known {
+		return NodeOfEntry(entry)
+	}
+	row := Node(view, node, entry, nil)
+	row.State, row.Marks, row.CutOffSinceUnixNanos = Connected, slices.DeleteFunc(row.GetMarks(), func(mark string) bool { return mark != drained }), 0
 	return row
 }
 

@@ -548,7 +548,7 @@ async function proxied() {
 async function refreshes() {
   let asked = 0, refuses = false;
   const prefix = "production-europe-west-factory-";
-  const fleet = { traffic: {}, groups: Array.from({ length: 60 }, (_, i) => ({ name: `${prefix}${i}-floor-and-gate`, health: 0, nodes: 1, connected: 1 })) };
+  const fleet = { traffic: {}, groups: Array.from({ length: 60 }, (_, i) => ({ name: `acme-${["eu", "us"][i % 2]}-${prefix}${i >> 1}-floor-and-gate`, health: 0, nodes: 1, connected: 1 })) };
   fleet.pairs = fleet.groups.flatMap((_, a) => fleet.groups.slice(0, a).map((_, b) => [a, b, 0, 0, 0]));
   await page.route("**/api/map?*", (route) => route.fulfill({ json: fleet }));
   await page.route("**/api/nodes?*", (route) => route.fulfill(refuses ? { status: 400, body: "not now" } : { json: {
@@ -576,6 +576,15 @@ async function refreshes() {
   await refreshed();
   await page.mouse.up();
   await see("[aria-sort=ascending]", "Group");
+
+  // A status that fails or hangs is not converged, although the cluster answers.
+  for (const answer of [(route) => route.fulfill({ status: 503, body: "busy" }), () => {}]) {
+    await titled("converged · Nodes · slim-cp");
+    await page.route("**/api/status?*", answer);
+    await titled("no answer · Nodes · slim-cp");
+    await see("#fleet-health", "unknown");
+    await page.unroute("**/api/status?*");
+  }
 
   await open("Map");
   await press("Zoom in");

@@ -42,9 +42,10 @@ func TestCommandsSayWhetherTheyHaveChangedAnything(t *testing.T) {
 	twice("group add x "+newSecret+" --force", "node evict x/1", "node allow x/1", "group evict x", "group allow x", "group remove x")
 	twice("group evict far --force", "group allow far") // Nothing but the history knows that group.
 	twice(fmt.Sprint("invitation revoke ", want(true, e.invitation("z")...)["id"]))
-	want(true, "link remove x y")
+	twice("link remove x y")
+	want(false, "link remove y x")
 	want(true, "segment remove s")
-	for _, line := range []string{"link remove x y", "segment remove s", "group remove misspelt", "group allow misspelt", "node allow x/9", "invitation revoke 0123456789ab"} {
+	for _, line := range []string{"link remove x misspelt", "cluster allow misspelt", "segment remove s", "group remove misspelt", "group allow misspelt", "node allow x/9", "invitation revoke 0123456789ab"} {
 		if _, stderr, code := e.try("b", strings.Fields(line)...); code != cli.ExitFailed || !strings.Contains(stderr, "NOT_FOUND") {
 			t.Errorf("%s: exit code %d: %s", line, code, stderr)
 		}

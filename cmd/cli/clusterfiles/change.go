@@ -114,7 +114,7 @@ func (v *inventory) remove(name string, c *inventoryChange) {
 			c.removedOperators = union(c.removedOperators, []string{operator})
 		}
 	}
-	if !found {
+	if !found && !slices.ContainsFunc([]string{name, host, replicaName(host, []string{host})}, v.isRetiredReplica) {
 		c.unknownNames = append(c.unknownNames, name)
 	}
 }

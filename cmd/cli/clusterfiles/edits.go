@@ -55,7 +55,8 @@ func (d *directory) updateReplicaFile(ctx context.Context, replica Replica, want
 		// Check whether the new file changes who has access. A missing old file counts as a change,
 		// since it may have had any roles.
 		sameAccess := slices.Equal(accessFingerprint(settings), accessFingerprint(wanted.settings)) && slices.Equal(clientCAs(settings), clientCAs(wanted.settings))
-		sameListeners := len(northboundListeners(settings)) == len(northboundListeners(wanted.settings))
+		sameListeners := len(northboundListeners(settings)) == len(northboundListeners(wanted.settings)) &&
+			(lookUp(settings, localSocketKey) == nil) == (lookUp(wanted.settings, localSocketKey) == nil)
 		if !slices.Contains(c.newlyNamed, replica) && (!sameAccess || !sameListeners) {
 			d.accessChanged = true
 		}

@@ -189,10 +189,10 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := cmp.Or(d.checkSettings(sample, from), d.checkRoles(sample.settings, request, own, c)); err != nil {
+	if err := cmp.Or(d.checkSettings(sample, from), d.checkRoles(sample.settings, request, own, c),
+		d.refuseUnknownNames(c.unknownNames, sample.settings)); err != nil {
 		return Result{}, err
 	}
-	d.warnOfUnknownNames(c.unknownNames, sample.settings)
 	d.warnOfOpenPorts(sample.settings)
 	d.warnOfPorts(sample.settings)
 	d.warnOfFleetKeys(ctx, from.shared, sample.settings)

@@ -123,6 +123,11 @@ func (v *inventory) everHadFolder(operator string) bool {
 	return v.Digests[OperatorFolder(operator)+"/"+ContextsFile] != nil
 }
 
+// isRetiredReplica reports whether a replica of this name once had a folder, and has been removed.
+func (v *inventory) isRetiredReplica(name string) bool {
+	return v.Digests[Replica{Name: name}.Folder()+"/"+replicaFileName] != nil && !v.hasReplica(name)
+}
+
 func (v *inventory) hasReplica(name string) bool {
 	return slices.ContainsFunc(v.Replicas, func(replica Replica) bool { return replica.Name == name })
 }

@@ -60,16 +60,21 @@ func (d *directory) checkRoles(settings *yaml.Node, request Request, own handwri
 	return nil
 }
 
-// warnOfUnknownNames warns of each name that --remove has not found. The shared settings may list such a
-// name for a certificate that was issued by hand, whose owner then keeps the access.
-func (d *directory) warnOfUnknownNames(names []string, settings *yaml.Node) {
+// refuseUnknownNames refuses the names that --remove has not found, since whoever was meant keeps the
+// access. The shared settings may list such a name for a certificate that was issued by hand.
+func (d *directory) refuseUnknownNames(names []string, settings *yaml.Node) error {
+	var reasons multiLineError
 	for _, name := range names {
 		if role := listedRole(settings, name); role != "" {
-			d.warnf("%.80q keeps the role %s: take that name out of northbound.roles in %s", name, role, d.path(SettingsFile))
+			reasons = append(reasons, fmt.Sprintf("%.80q keeps the role %s: take that name out of northbound.roles in %s", name, role, d.path(SettingsFile)))
 		} else {
-			d.warnf("there is no replica, address or operator %.80q to remove", name)
+			reasons = append(reasons, fmt.Sprintf("there is no replica, address or operator %.80q to remove", name))
 		}
 	}
+	if len(reasons) == 0 {
+		return nil
+	}
+	return reasons
 }
 
 // listedRole returns a role that a northbound listener grants to exactly that name, not counting "*",

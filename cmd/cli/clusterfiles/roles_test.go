@@ -92,7 +92,7 @@ func TestRemovedOperatorLosesAccess(t *testing.T) {
 		t.Errorf("%+v", result)
 	}
 	wantRoles(t, "admin[admin]", "cp-1", "cp-2", "cp-3")
-	wantTexts(t, warningsOf(generate(t, Request{Remove: []string{"alcie"}})), `no replica, address or operator "alcie"`)
+	wantRefusal(t, Request{Remove: []string{"alcie"}}, `no replica, address or operator "alcie"`)
 	wantRefusal(t, Request{Readers: []string{"alice"}}, "alice was removed before", "old certificate", "--force")
 	generate(t, Request{Readers: []string{"alice"}, Force: true})
 	if again := generate(t, Request{Readers: []string{"alice"}}); len(again.Warnings)+len(again.Written) > 0 {
@@ -349,4 +349,16 @@ func TestOnlyAnAdministratorsCertificateNamesNoRole(t *testing.T) {
 			t.Errorf("the certificate of %s names the role %v", name, got)
 		}
 	}
+}
+
+func TestRemovingAReplicaCanBeRepeated(t *testing.T) {
+	t.Chdir(t.TempDir())
+	generate(t, Request{Hosts: []string{"a.example.org", "b.example.org", "c.example.org", "d.example.org"}})
+	generate(t, Request{Remove: []string{"d"}})
+	for _, name := range []string{"d", "d.example.org"} {
+		if result := generate(t, Request{Remove: []string{name}}); len(result.Written) > 0 {
+			t.Errorf("removing %s again writes %v", name, result.Written)
+		}
+	}
+	wantRefusal(t, Request{Remove: []string{"c.exmaple.org"}}, "no replica, address or operator")
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
 
@@ -43,9 +44,16 @@ var (
 	unknownService = regexp.MustCompile(`^unknown service (\S+)$`)
 )
 
+// refusals are the codes that gRPC never gives itself. Their text is the API's, and may quote the user.
+var refusals = []codes.Code{codes.InvalidArgument, codes.NotFound, codes.AlreadyExists, codes.FailedPrecondition}
+
 // ReadCallFailure reads the error of a gRPC call.
 func ReadCallFailure(err error) CallFailure {
-	text := statusPrefix.ReplaceAllString(status.Convert(err).Message(), "")
+	answer := status.Convert(err)
+	if slices.Contains(refusals, answer.Code()) {
+		return CallFailure{Text: answer.Message()}
+	}
+	text := statusPrefix.ReplaceAllString(answer.Message(), "")
 	has := func(parts ...string) bool {
 		return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(text, part) })
 	}

@@ -1,7 +1,7 @@
 // Requests to the replica.
 
 import { html, replace } from "./dom.js";
-import { setDoubt } from "./doubt.js";
+import { doubt, isBelieved, setDoubt } from "./doubt.js";
 
 const interval = 1000; // ms between an answer and the next request
 const backgroundInterval = 10000; // the same in a hidden tab, for the answers that its title shows
@@ -26,10 +26,13 @@ export function report(key, text, help, health = "bad") {
     html("p", { class: colour }, line, link && [" ", link.cloneNode(true)])));
 }
 
-/** @param {boolean} stale is true while the page shows old answers, since the replica gives none */
-function markStale(stale) {
-  document.body.classList.toggle("stale", stale);
-  if (stale) setDoubt("no answer");
+/**
+ * @param {"cluster" | "status"} source
+ * @param {boolean} stale is true while the page shows old answers, since the replica gives none
+ */
+function markStale(source, stale) {
+  if (source === "cluster") document.body.classList.toggle("stale", stale);
+  if (stale) setDoubt(source, "no answer");
 }
 
 export function askForToken() {
@@ -73,19 +76,24 @@ async function request(path, token, signal) {
  */
 export async function follow(name, query, signal, show, refusals = {}, { inBackground = false } = {}) {
   const key = Symbol();
-  let last, repeat;
+  // Only the header's queries tell of silence, since the others may wait in the replica's queue.
+  const watched = inBackground && (name === "cluster" || name === "status") && name;
+  let last, repeat, shownFrom = 0;
   signal.addEventListener("abort", () => report(key));
-  if (name !== "cluster") addEventListener("doubtchange", () => repeat?.(), { signal });
+  if (name !== "cluster") {
+    addEventListener("doubtchange", () => {
+      if (doubt() || isBelieved(shownFrom)) repeat?.();
+      else last = undefined; // An answer from the time of the doubt stays as it was drawn then, until the next.
+    }, { signal });
+  }
   for (let begun = 0, pause = 0; !signal.aborted; await new Promise((resolve) => setTimeout(resolve, Math.max(interval, pause)))) {
     if (document.hidden && last && !(inBackground && performance.now() - begun > backgroundInterval)) continue;
     const token = sessionStorage.getItem("token");
     begun = performance.now();
-    // Only the header's query of the cluster tells of silence, since the others may wait in the replica's queue.
-    const watches = name === "cluster" && inBackground;
-    const silence = watches && setTimeout(() => {
+    const silence = watched && setTimeout(() => {
       if (signal.aborted || problems.has(key)) return;
       report(key, `The replica has not answered for ${patience / 1000} seconds. This page shows its last answer.`);
-      markStale(true);
+      markStale(watched, true);
       last = undefined;
     }, patience);
     const { status, text, scheme, cost } = await request(`${name}?${new URLSearchParams(query)}`, token, signal);
@@ -93,12 +101,14 @@ export async function follow(name, query, signal, show, refusals = {}, { inBackg
     pause = status >= 400 && status < 500 && !refusals[status] ? refusedInterval : Math.min(3 * cost, inBackground ? patience : timeout);
     if (signal.aborted || token !== sessionStorage.getItem("token")) continue;
     report(key, status !== 200 && !refusals[status] && text.trim());
-    if (watches) markStale(status !== 200);
+    if (watched) markStale(watched, status !== 200);
     if (status === 200 || refusals[status]) {
+      shownFrom = begun;
       repeat = () => (status === 200 ? show(JSON.parse(text)) : refusals[status](text));
       if (text !== last) repeat();
       last = text;
-    } else if (watches) last = undefined; // The next answer ends the doubt, even if it is the same.
+      if (watched === "status" && isBelieved(begun)) setDoubt(watched, "");
+    } else if (watched) last = undefined; // The next answer ends the doubt, even if it is the same.
     if (scheme?.startsWith("Bearer") || (status === 403 && token && !refusals[status])) {
       await askForToken();
       pause = 0;

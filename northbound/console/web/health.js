@@ -50,7 +50,7 @@ function showCluster(status) {
   const { clusterId, quorumLost, replicas } = status, words = doubtOf(status), leads = !words || words === "not up to date";
   const ill = replicas.filter(({ healthy }) => !healthy), healthy = replicas.length - ill.length;
   replicaWords = ill.map(({ name, health }) => `${escaped(name)} ${health}`).join(", ");
-  setDoubt(words);
+  setDoubt("cluster", words);
   replace(document.querySelector("#cluster-health"), link("cluster", {}, leads
     ? badge(ill.length === 0 ? "good" : "waiting", `${healthy} of ${replicas.length} replicas healthy`)
     : badge("bad", words)));

@@ -17,5 +17,15 @@ export function distinctLabels(names, longest) {
     const head = 4, room = longest - head - 1, end = Math.min(letters.length, differs + 4), cut = end < letters.length;
     return [sorted[i], `${letters.slice(0, head).join("")}…${letters.slice(end - room + Number(cut), end).join("")}${cut ? "…" : ""}`];
   }));
+  // Names that differ in two places can still get one label. Its head then shows the earlier place.
+  for (const alike of Map.groupBy(sorted.keys(), (i) => labels.get(sorted[i])).values()) {
+    if (alike.length === 1) continue;
+    const differs = shared(lettersOf[alike[0]], lettersOf[alike[alike.length - 1]]);
+    const heads = alike.map((i) => lettersOf[i].slice(differs, differs + 3).join(""));
+    alike.forEach((i, n) => {
+      const head = new Set(heads).size === heads.length ? `…${heads[n]}` : `#${n + 1}`.padEnd(4, "…");
+      labels.set(sorted[i], head + [...(labels.get(sorted[i]) ?? "")].slice(head.length).join(""));
+    });
+  }
   return names.map((name) => labels.get(name) ?? name);
 }

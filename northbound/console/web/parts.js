@@ -37,7 +37,7 @@ export function nameLink(name) {
  * tag marks a node beside its state. A drain is somebody's choice, so it alone lacks the colour of a fault.
  * @param {string} mark
  */
-export const tag = (mark) => [" ", html("span", { class: /cut off|down|no link|degraded|failing/.test(mark) ? "tag waiting" : "tag" }, mark)];
+export const tag = (mark) => [" ", html("span", { class: mark === "drained" ? "tag" : "tag waiting" }, mark)];
 
 /** @type {(count: number | string, noun: string) => string} */
 export const counted = (count, noun) => `${number(count)} ${noun}${Number(count) === 1 ? "" : "s"}`;

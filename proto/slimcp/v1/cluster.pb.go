@@ -1800,8 +1800,8 @@ type PreviewFleetConfigResponse struct {
 	Keys   []*KeyChange `protobuf:"bytes,5,rep,name=keys,proto3" json:"keys,omitempty"`
 	// Possible mistakes, one per line. There may be some even if nothing would change.
 	Warnings []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// The lines of changes that say more than keys does.
-	Consequences  []string `protobuf:"bytes,7,rep,name=consequences,proto3" json:"consequences,omitempty"`
+	// The lines of changes that say no more than keys does.
+	Summaries     []string `protobuf:"bytes,7,rep,name=summaries,proto3" json:"summaries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1878,9 +1878,9 @@ func (x *PreviewFleetConfigResponse) GetWarnings() []string {
 	return nil
 }
 
-func (x *PreviewFleetConfigResponse) GetConsequences() []string {
+func (x *PreviewFleetConfigResponse) GetSummaries() []string {
 	if x != nil {
-		return x.Consequences
+		return x.Summaries
 	}
 	return nil
 }
@@ -3877,15 +3877,15 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x10command_segments\x18\x04 \x03(\v2\x12.slimcp.v1.SegmentR\x0fcommandSegments\x12'\n" +
 	"\x0fcommand_secrets\x18\x05 \x03(\tR\x0ecommandSecrets\"K\n" +
 	"\x19PreviewFleetConfigRequest\x12.\n" +
-	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\"\xe8\x01\n" +
+	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\"\xe2\x01\n" +
 	"\x1aPreviewFleetConfigResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x18\n" +
 	"\achanges\x18\x03 \x03(\tR\achanges\x12\x16\n" +
 	"\x06losses\x18\x04 \x03(\tR\x06losses\x12(\n" +
 	"\x04keys\x18\x05 \x03(\v2\x14.slimcp.v1.KeyChangeR\x04keys\x12\x1a\n" +
-	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\"\n" +
-	"\fconsequences\x18\a \x03(\tR\fconsequences\"\x16\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x1c\n" +
+	"\tsummaries\x18\a \x03(\tR\tsummaries\"\x16\n" +
 	"\x14ClusterStatusRequest\"\xbc\x03\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +

@@ -404,9 +404,9 @@ func (x *Eviction) GetTimeUnixNanos() int64 {
 type InviteRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	CodeHash      []byte                 `protobuf:"bytes,2,opt,name=code_hash,json=codeHash,proto3" json:"code_hash,omitempty"` // SHA-256 of 16 random bytes
-	LifeNanos     int64                  `protobuf:"varint,3,opt,name=life_nanos,json=lifeNanos,proto3" json:"life_nanos,omitempty"`
-	Replace       bool                   `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"` // invite even if the group already has a secret
+	CodeHash      []byte                 `protobuf:"bytes,2,opt,name=code_hash,json=codeHash,proto3" json:"code_hash,omitempty"`     // SHA-256 of 16 random bytes
+	LifeNanos     int64                  `protobuf:"varint,3,opt,name=life_nanos,json=lifeNanos,proto3" json:"life_nanos,omitempty"` // how long the code is valid: above 0, and at most a year
+	Replace       bool                   `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"`                      // invite even if the group already has a secret
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -1,1 +1,2 @@
+changed: true
 notes: []

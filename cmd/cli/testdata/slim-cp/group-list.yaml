@@ -1,17 +1,17 @@
 groups:
   - applied_links: 0
-    connected_nodes: 0
+    connected_nodes: 2
     domain_name: alpha
     node_count: 2
     nodes:
       - alpha/gateway-1
       - alpha/gateway-2
-    state: UNKNOWN
+    state: CONNECTED
     wanted_links: 0
   - applied_links: 0
     connected_nodes: 0
     domain_name: delta
     node_count: 0
     nodes: []
-    state: UNKNOWN
+    state: NO_NODES
     wanted_links: 0

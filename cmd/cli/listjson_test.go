@@ -1,0 +1,19 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+)
+
+func TestAListOfSeveralBlocksIsValidJSON(t *testing.T) {
+	const count = blockBytes / 10
+	list := listing{documentKey: "rows"}
+	for i := range count {
+		list.add(map[string]any{"name": fmt.Sprint("row-", i)}, "x")
+	}
+	var got map[string][]any
+	if err := json.Unmarshal([]byte(printed(t, formatJSON, "", list)), &got); err != nil || len(got["rows"]) != count {
+		t.Errorf("%d of %d rows: %v", len(got["rows"]), count, err)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/rig/page"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 const initFirst = "slim-cp cluster init --server cp-1.example.org:50051"
@@ -33,6 +34,9 @@ func TestDeployGuide(t *testing.T) {
 		mount -t tmpfs tmpfs /run && ln -s /run/slim-cp /run/"slim-cp" && slim-cp cluster status && slim-cp whoami`)
 	if !containsAll(local, []string{"750\n660\n", "failure tolerance: 1", "local user", "admin"}) {
 		t.Errorf("on a replica's machine:\n%s", local)
+	}
+	if log := s.replicas["cp-2"].Text(process.Stderr); !strings.Contains(log, `api.sock admin="everybody who may open the socket"`) {
+		t.Errorf("the log does not say who administers by the socket:\n%s", log)
 	}
 	s.want("cat fleet.yaml", page.Section(t, "deploy.md", "5. Say which groups to link")[0].Text)
 	s.section("deploy.md", "5. Say which groups to link")

@@ -259,6 +259,15 @@ func readMagic(r io.Reader) (_ *frameReader, ok bool) {
 	return in, in.readRaw(magic) == nil && string(magic) == snapshotMagic
 }
 
+// SnapshotClusterID reads only the header of a snapshot, and returns its cluster's id, or "" for any other input.
+func SnapshotClusterID(r io.Reader) string {
+	header := &slimcppb.SnapshotHeader{}
+	if in, ok := readMagic(r); ok {
+		_, _ = in.readFrame(header) // A damaged frame is not decoded.
+	}
+	return header.GetClusterId()
+}
+
 // SkimSnapshot reads for as long as the input has the frames of a snapshot, and keeps nothing. What it has
 // read is enough for InspectSnapshot to accept the input, or to say what is wrong.
 func SkimSnapshot(r io.Reader) {

@@ -34,9 +34,8 @@ func Update(path string, write func(io.Writer) error) (fsm.SnapshotInfo, error) 
 			return err
 		}
 		defer file.Close()
-		// A file that is no valid snapshot has no cluster, and nothing could be restored from it.
-		if there, _ := inspectBackup(file); there.ClusterID != "" && there.ClusterID != next.ClusterID {
-			return fmt.Errorf("%s: %w: it is of %q, this cluster is %q", path, fsm.ErrOtherCluster, there.ClusterID, next.ClusterID)
+		if there := fsm.SnapshotClusterID(file); there != "" && there != next.ClusterID {
+			return fmt.Errorf("%s: %w: it is of %q, this cluster is %q", path, fsm.ErrOtherCluster, there, next.ClusterID)
 		}
 		return nil
 	})

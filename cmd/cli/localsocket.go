@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"net"
 	"syscall"
+
+	"github.com/slim-cp/slim-cp/internal/network/listener"
 )
 
 // localSocket is where a generated replica serves root and its own group.
@@ -27,4 +29,10 @@ func tryLocalSocket(ctx context.Context, usual endpoint) endpoint {
 	}
 	usual.deniedLocalSocket, usual.deadLocalSocket = errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.ECONNREFUSED)
 	return usual
+}
+
+// RemoveDeadLocalSocket removes the socket that a killed replica has left on this machine, which keeps
+// commands from asking a dev cluster. Whoever starts a dev cluster after that death wants it to be asked.
+func RemoveDeadLocalSocket() {
+	_ = listener.RemoveStaleSocket(localSocket) // It fails for the socket of a running replica, and without the permission.
 }

@@ -45,4 +45,8 @@ func TestADeadLocalReplicaIsNamedAndNotReplaced(t *testing.T) {
 	if hint := got.connectionHint(dial.CallFailure{}, SlimCP.vocabulary()); !got.deadLocalSocket || !strings.Contains(hint, "replica is not running") {
 		t.Errorf("the hint is %q", hint)
 	}
+	RemoveDeadLocalSocket()
+	if tryLocalSocket(t.Context(), endpoint{isDefault: true}).deadLocalSocket {
+		t.Error("the socket would keep commands from a dev cluster that starts now")
+	}
 }

@@ -94,6 +94,7 @@ func runDev(command *cobra.Command, options dev.Options) error {
 		command.PrintErrf("%s has ended (%s); \"dev start\" brings it back\n", replica, how)
 	}
 	options.Version = versionText()
+	cli.RemoveDeadLocalSocket()
 	command.PrintErrln("Starting three replicas…")
 	return dev.Run(ctx, options, func(cluster *dev.Cluster) error {
 		described := cluster.Describe()

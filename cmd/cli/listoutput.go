@@ -9,7 +9,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/klauspost/compress/snappy"
+	"github.com/klauspost/compress/s2"
 	"github.com/spf13/cobra"
 )
 
@@ -130,7 +130,7 @@ type rowBuffer struct {
 
 func (b *rowBuffer) add(row []byte) {
 	if b.last = append(b.last, row...); len(b.last) >= blockBytes {
-		b.scratch = snappy.Encode(b.scratch[:cap(b.scratch)], b.last)
+		b.scratch = s2.Encode(b.scratch[:cap(b.scratch)], b.last) //nolint:staticcheck // The program links s2 already, and its successor would be a further library.
 		b.compressed, b.last = append(b.compressed, bytes.Clone(b.scratch)), b.last[:0]
 	}
 }
@@ -138,7 +138,7 @@ func (b *rowBuffer) add(row []byte) {
 // blocks yields the rows in their order. A block is valid until the next one.
 func (b *rowBuffer) blocks(yield func([]byte) bool) {
 	for _, block := range b.compressed {
-		b.scratch, _ = snappy.Decode(b.scratch[:cap(b.scratch)], block) // It cannot fail for what add has encoded.
+		b.scratch, _ = s2.Decode(b.scratch[:cap(b.scratch)], block) // It cannot fail for what add has encoded.
 		if !yield(b.scratch) {
 			return
 		}

@@ -60,7 +60,7 @@ func TestJoinRefusedThroughAFollower(t *testing.T) {
 		e.transfer("a")
 		d := e.start("d", func(o *cluster.Options) { o.Peers.Advertise = "nowhere:1" })
 		err := d.Join(t.Context(), "b:1")
-		if !errors.Is(err, cluster.ErrMembership) || strings.Count(err.Error(), "membership:") != 1 || !strings.Contains(err.Error(), "nowhere:1") {
+		if !errors.Is(err, cluster.ErrMembership) || !strings.HasPrefix(err.Error(), "the leader a-") || !strings.Contains(err.Error(), "nowhere:1") {
 			t.Errorf("join: %v", err)
 		}
 		if err := d.Init(t.Context()); err != nil {

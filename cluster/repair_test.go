@@ -213,7 +213,8 @@ func TestARepairStaysVisibleUntilItsFolderIsDeleted(t *testing.T) {
 
 func TestTheSuccessorOfAVoterDoesNotWaitToBeStable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newSlowCluster(t)
+		const stable = 40 * time.Second // The replacement itself takes two to five polls, of 2 s each.
+		c := newSlowCluster(t, func(o *cluster.Options) { o.Peers.Autopilot.StabilizationTime = stable })
 		bubble.PassAndSettle(time.Minute) // A new leader promotes at once.
 		began := time.Now()
 		old := c.returnEmpty("c", defaultTimings)
@@ -221,7 +222,7 @@ func TestTheSuccessorOfAVoterDoesNotWaitToBeStable(t *testing.T) {
 			members := c.replicas["a"].Members()
 			return !slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ReplicaID == old || !m.Voter })
 		})
-		if took := time.Since(began); took >= 10*time.Second {
+		if took := time.Since(began); took >= stable/2 {
 			t.Errorf("it took %s", took)
 		}
 	})

@@ -59,7 +59,7 @@ func newSlowCluster(t *testing.T, changes ...func(*cluster.Options)) slowCluster
 		disk := &slowDisk{}
 		c.disks[name] = disk
 		c.start(name, append(changes, defaultTimings, func(o *cluster.Options) {
-			o.Peers.Autopilot.StabilizationTime = 10 * time.Second
+			o.Peers.Autopilot.StabilizationTime = max(o.Peers.Autopilot.StabilizationTime, 10*time.Second)
 			*o = o.WithLogs(func(logs raft.LogStore) raft.LogStore { disk.LogStore = logs; return disk }).
 				WithStable(func(stable raft.StableStore) raft.StableStore { disk.StableStore = stable; return disk })
 		})...)

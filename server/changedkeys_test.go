@@ -60,6 +60,9 @@ func TestEveryKeyIsComparedOrNeedsNoRestart(t *testing.T) {
 	settings.Cluster = &config.Cluster{}
 	known := append(fleetdoc.Keys(), "tracing.log_level", "northbound.roles", "cluster.site_address", "cluster.snapshots.s3",
 		"cluster.name", "cluster.join", "cluster.bootstrap_expect", "cluster.strict_init", "cluster.tls.insecure")
+	moved := *settings
+	moved.LocalSocket = "/run/other.sock"
+	known = append(known, changedStartOnlyKeys(settings, &moved)...)
 	for section, values := range startOnlySettings(settings) {
 		for key := range values {
 			known = append(known, section+"."+key)

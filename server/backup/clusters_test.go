@@ -121,7 +121,7 @@ func TestStatusHasTheAgeOfTheLastSnapshotAndSaysThatTheNextHasFailed(t *testing.
 		if err := errors.Join(os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		after(time.Hour, &slimcppb.SnapshotSchedule{AgeMs: minutes(70), Failing: true})
+		after(time.Hour, &slimcppb.SnapshotSchedule{AgeMs: minutes(70), Failing: true, Problem: "cluster.snapshots.path: not a directory"})
 		if err := os.Remove(dir); err != nil {
 			t.Fatal(err)
 		}

@@ -155,7 +155,7 @@ func TestEvictionsWithoutAuthentication(t *testing.T) {
 			return nil
 		})
 		e.says([]string{c[0], "allow", c[1], "-o", "json"}, `"notes"`, "restart the nodes")
-		e.says([]string{c[0], "allow", c[1]}, "NOT_FOUND")
+		e.says([]string{c[0], "allow", c[1]}, "nothing was changed")
 		site.Kill()
 		if err := site.Start(); err != nil {
 			t.Fatal(err)

@@ -79,8 +79,8 @@ func (m *membership) validateJoin(ctx context.Context, request *slimcppb.JoinReq
 	// A removed replica's name is blocked only if certificates are bound to names, since only then is a
 	// name a credential.
 	if name := fsm.ReplicaName(id); !known && m.options.Peers.Identity.Mode == IdentityRequire && view.NameDenied(name) {
-		return refusef("a replica named %s was removed, and its certificate may still be valid: run \"slim-cp cluster allow %s\" on a member, then join again",
-			name, name)
+		return refusef("a replica named %s was removed, and its certificate may still be valid: "+
+			"run \"slim-cp cluster allow %s\" on a member, then join again", name, name)
 	}
 	if _, replaces := m.findPredecessor(id, request.GetAdvertise()); !known && len(m.raft.members()) >= maxReplicas && (!replaces || len(m.raft.members()) > maxReplicas) {
 		return refusef("the cluster has %d replicas, at most %d are accepted", len(m.raft.members()), maxReplicas)

@@ -84,7 +84,8 @@ func (m *membership) memberToRepair(ctx context.Context, request *slimcppb.Confi
 	case request.GetClusterId() != "" && request.GetClusterId() != m.dir.ClusterID():
 		return old, refusef("its files are of cluster %s, and %s leads %s", request.GetClusterId(), m.raft.ownID, m.dir.ClusterID())
 	case old.Address != caller.GetAdvertise() || old.ReplicaID == "":
-		return old, refusef("no member named %s is at %s: it was removed, or is a copy; after a recovery, start it with an empty data directory", name, caller.GetAdvertise())
+		return old, refusef("no member named %s is at %s: it was removed, or is a copy; "+
+			"after a recovery, start it with an empty data directory", name, caller.GetAdvertise())
 	case !m.options.Peers.Autopilot.DeadServerCleanup:
 		return old, refusef("autopilot.dead_server_cleanup is off")
 	case known && record.Demoted:

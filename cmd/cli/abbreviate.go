@@ -42,7 +42,8 @@ var (
 // abbreviate shortens the ids and times of a text. "link 0198c0de-0000-7000-8000-000000000001 is down
 // since 2026-01-02T15:04:05Z" becomes "link …00000001 is down for 3m".
 func abbreviate(text string) string {
-	if strings.Count(text, "-") < 4 && strings.Count(text, ":") < 2 && !strings.Contains(text, "/NULL_COMPONENT") { // It has no id and no time, as most cells of a long table.
+	// Most cells of a long table have no id and no time, and need none of the patterns.
+	if strings.Count(text, "-") < 4 && strings.Count(text, ":") < 2 && !strings.Contains(text, "/NULL_COMPONENT") {
 		return text
 	}
 	text = linkID.ReplaceAllString(instanceID.ReplaceAllString(noInstance.ReplaceAllString(text, "$1$2"), "$1…$2"), "link …$1$2")

@@ -86,7 +86,9 @@ func submitAndPrint[Request, Response any](t *commandTree, command *cobra.Comman
 type streamMethod[Request, Entry any] func(client, context.Context, *Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Entry], error)
 
 // fetchAll calls a server-streaming RPC that reads state, and returns all entries.
-func fetchAll[Request, Entry any](t *commandTree, command *cobra.Command, action string, request *Request, call streamMethod[Request, Entry]) (entries []*Entry, err error) {
+func fetchAll[Request, Entry any](
+	t *commandTree, command *cobra.Command, action string, request *Request, call streamMethod[Request, Entry],
+) (entries []*Entry, err error) {
 	err = t.connect(command, 0, action, func(ctx context.Context, c client) (err error) {
 		entries, err = receiveAll(call(c, ctx, request))
 		return err

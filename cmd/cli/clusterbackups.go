@@ -16,7 +16,8 @@ func backupLines(replicas []*slimcppb.ReplicaStatus) (lines []string) {
 	agesByURL := map[string][]time.Duration{}
 	for _, replica := range replicas {
 		if replica.GetSnapshots().GetFailing() {
-			problems = append(problems, replica.GetName()+" cannot save its scheduled snapshots: "+cmp.Or(replica.GetSnapshots().GetProblem(), "see its log"))
+			cause := cmp.Or(replica.GetSnapshots().GetProblem(), "see its log")
+			problems = append(problems, replica.GetName()+" cannot save its scheduled snapshots: "+cause)
 		}
 		upload := replica.GetSnapshots().GetUpload()
 		if upload == nil {

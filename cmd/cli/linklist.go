@@ -70,7 +70,8 @@ func (t *commandTree) listLinks(command *cobra.Command, filter filterFlags) erro
 func (t *commandTree) linkCells(link *slimcppb.LinkRow) []string {
 	entry := link.GetEntry()
 	dest := entry.GetDestNodeId()
-	if t.vocabulary.isSlimCP && t.format == formatTable { // A link has no destination node until a node claims it, so show the endpoint that it dials.
+	// A link has no destination node until a node claims it, so show the endpoint that it dials.
+	if t.vocabulary.isSlimCP && t.format == formatTable {
 		dest = cmp.Or(dest, entry.GetDestEndpoint())
 	}
 	cells := []string{

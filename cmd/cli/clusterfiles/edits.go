@@ -114,7 +114,9 @@ func (d *directory) editedKeys(edited *yaml.Node, wanted replicaFile) (keys []st
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(plain)) {
-		if has[key] == nil && gets[key] != nil && key != siteAddressKey && key != localSocketKey && !slices.Contains(keys, sectionOf(key)) {
+		isMissing := has[key] == nil && gets[key] != nil
+		olderFilesLackIt := key == siteAddressKey || key == localSocketKey
+		if isMissing && !olderFilesLackIt && !slices.Contains(keys, sectionOf(key)) {
 			keys = append(keys, "the deletion of "+sectionOf(key))
 		}
 	}

@@ -66,7 +66,8 @@ func (d *directory) refuseUnknownNames(names []string, settings *yaml.Node) erro
 	var reasons multiLineError
 	for _, name := range names {
 		if role := listedRole(settings, name); role != "" {
-			reasons = append(reasons, fmt.Sprintf("%.80q keeps the role %s: take that name out of northbound.roles in %s", name, role, d.path(SettingsFile)))
+			reasons = append(reasons, fmt.Sprintf("%.80q keeps the role %s: take that name out of northbound.roles in %s",
+				name, role, d.path(SettingsFile)))
 		} else {
 			reasons = append(reasons, fmt.Sprintf("there is no replica, address or operator %.80q to remove", name))
 		}

@@ -68,7 +68,8 @@ func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
 	for i := 0; i < len(shared.Content); i += 2 {
 		switch key := shared.Content[i]; {
 		case strings.Contains(key.Value, "."):
-			return nil, &settingsError{path, fmt.Errorf("line %d: write %.80q as a key below a key, such as northbound: {roles: …}", key.Line, key.Value)}
+			return nil, &settingsError{path, fmt.Errorf("line %d: write %.80q as a key below a key, such as northbound: {roles: …}",
+				key.Line, key.Value)}
 		case isListenerSection(key.Value) && len(listItems(shared.Content[i+1])) > maxListeners:
 			return nil, &settingsError{path, fmt.Errorf("line %d: %s: accepted are at most %d listeners", key.Line, key.Value, maxListeners)}
 		}

@@ -19,7 +19,9 @@ import (
 // its parts, until life ends.
 func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 	var acting sync.Mutex // allows one action at a time
-	act := func(do func(context.Context, string) (devsocket.ActionResult, error), toNode func(*simulator.Node) (changed bool)) http.HandlerFunc {
+	act := func(
+		do func(context.Context, string) (devsocket.ActionResult, error), toNode func(*simulator.Node) (changed bool),
+	) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			acting.Lock()
 			defer acting.Unlock()
@@ -55,7 +57,8 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 		defer node.Kill()
 		return node.Phase() != simulator.Stopped
 	}))
-	mux.HandleFunc("POST /start", act(c.startReplicas, func(node *simulator.Node) bool { return node.Start() == nil })) // Start fails for a node that already runs.
+	// Start fails for a node that already runs.
+	mux.HandleFunc("POST /start", act(c.startReplicas, func(node *simulator.Node) bool { return node.Start() == nil }))
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: waitTimeout}
 	c.goroutines.Go(func() { _ = server.Serve(listener) })
 	c.goroutines.Go(func() {

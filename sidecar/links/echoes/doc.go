@@ -12,6 +12,6 @@
 //
 // A Filter sees only the headers on one link. Where they leave a doubt, it lets the message pass.
 //
-//	header.go  reads the headers of a channel's message
+//	header.go  says what a channel's message shows
 //	filter.go  remembers on which side of the link each member is, and decides
 package echoes

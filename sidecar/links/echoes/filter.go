@@ -5,6 +5,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
 const (
@@ -73,10 +75,9 @@ func NewFilter() *Filter {
 	return &Filter{seed: maphash.MakeSeed(), began: time.Now(), channels: map[uint32]*channel{}}
 }
 
-// ObserveIncoming records a message from the neighbour. start is the message with its gRPC prefix, or
-// its beginning up to the end of the session's header.
-func (f *Filter) ObserveIncoming(start []byte) {
-	h, ok := readHeader(start, f.seed)
+// ObserveIncoming records a message from the neighbour.
+func (f *Filter) ObserveIncoming(p *messages.Publication) {
+	h, ok := headerOf(p, f.seed)
 	if !ok {
 		return
 	}
@@ -94,9 +95,9 @@ func (f *Filter) ObserveIncoming(start []byte) {
 }
 
 // IsEcho reports whether a message for the neighbour is data that the neighbour's site has sent itself.
-// Otherwise it records that the message passes. start is as for ObserveIncoming. A message may be given twice.
-func (f *Filter) IsEcho(start []byte) bool {
-	h, ok := readHeader(start, f.seed)
+// Otherwise it records that the message passes. A message may be given twice.
+func (f *Filter) IsEcho(p *messages.Publication) bool {
+	h, ok := headerOf(p, f.seed)
 	if !ok {
 		return false
 	}
@@ -108,7 +109,7 @@ func (f *Filter) IsEcho(start []byte) bool {
 		return false
 	}
 	isReturning := c.isAtNeighbour(sender, now) && uint64(h.ttl)+minDetourHops <= uint64(sender.ttl)
-	if isReturning && h.kind == heartbeat {
+	if isReturning && h.kind == messages.Heartbeat {
 		return false // A heartbeat's echo does no harm, and does not show that its sender is on this side.
 	}
 	// A retry differs from the first copy only in its destination, which is a member instead of the channel.
@@ -153,7 +154,7 @@ func (f *Filter) record(h *header, now time.Duration) (*channel, *member) {
 	}
 	sender := c.members[h.source]
 	sender.knownUntil = now + memory
-	c.hasRetries = c.hasRetries || h.kind == acknowledgement
+	c.hasRetries = c.hasRetries || h.kind == messages.DataAck
 	return c, sender
 }
 

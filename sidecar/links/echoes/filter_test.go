@@ -10,6 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/sidecar/links/echoes"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 )
 
@@ -45,11 +46,18 @@ func direct(m message) message { m.InChannel = false; return m }
 
 func elsewhere(m message) message { m.Session++; return m }
 
+// read parses a message. For one that is no publication it returns one of no channel.
+func read(start []byte) *messages.Publication {
+	p, ok := messages.ReadPublication(start)
+	p.InChannel = p.InChannel && ok
+	return &p
+}
+
 // step is something that happens on the link with Paris.
 type step func(*testing.T, *echoes.Filter)
 
 func comes(m message) step {
-	return func(_ *testing.T, f *echoes.Filter) { f.ObserveIncoming(m.Encode()) }
+	return func(_ *testing.T, f *echoes.Filter) { f.ObserveIncoming(read(m.Encode())) }
 }
 
 func passes(m message) step { return goes(m, false) }
@@ -60,7 +68,7 @@ func isDropped(m message) step { return goes(m, true) }
 func goes(m message, wantEcho bool) step {
 	return func(t *testing.T, f *echoes.Filter) {
 		for range 2 {
-			if got := f.IsEcho(m.Encode()); got != wantEcho {
+			if got := f.IsEcho(read(m.Encode())); got != wantEcho {
 				t.Errorf("message %d of type %d with the TTL %d is an echo: %t, want %t", m.ID, m.Kind, m.TTL, got, wantEcho)
 			}
 		}
@@ -72,7 +80,7 @@ func wait(d time.Duration) step { return func(*testing.T, *echoes.Filter) { <-ti
 func crowd(count int) step {
 	return func(_ *testing.T, f *echoes.Filter) {
 		for i := range count {
-			f.ObserveIncoming(heartbeat(fmt.Sprint("guest-", i), 7).Encode())
+			f.ObserveIncoming(read(heartbeat(fmt.Sprint("guest-", i), 7).Encode()))
 		}
 	}
 }
@@ -152,9 +160,9 @@ func TestKnownMembersCostNoAllocation(t *testing.T) {
 	f := echoes.NewFilter()
 	in, out, other := said("paris", 70, 7).Encode(), said("rome", 70, 6).Encode(), direct(echo).Encode()
 	allocations := testing.AllocsPerRun(100, func() {
-		f.ObserveIncoming(in)
-		f.IsEcho(out)
-		f.IsEcho(other)
+		f.ObserveIncoming(read(in))
+		f.IsEcho(read(out))
+		f.IsEcho(read(other))
 	})
 	if allocations > 0 {
 		t.Errorf("three messages cost %v allocations", allocations)
@@ -169,7 +177,7 @@ func FuzzFilter(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		filter, start := echoes.NewFilter(), linkwire.Prefixed(body)
-		if filter.ObserveIncoming(start); filter.IsEcho(start) {
+		if filter.ObserveIncoming(read(start)); filter.IsEcho(read(start)) {
 			t.Error("a message is an echo of itself, although it has passed no further node")
 		}
 	})
@@ -181,7 +189,7 @@ func BenchmarkFilter(b *testing.B) {
 			f, encoded := echoes.NewFilter(), m.Encode()
 			b.ReportAllocs()
 			for b.Loop() {
-				f.IsEcho(encoded)
+				f.IsEcho(read(encoded))
 			}
 		})
 	}

@@ -4,33 +4,7 @@ import (
 	"hash/maphash"
 	"math"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"github.com/slim-cp/slim-cp/sidecar/links/messages"
-)
-
-// These are values of SLIM's SessionMessageType.
-const (
-	data            = 1
-	acknowledgement = 2
-	joinRequest     = 7
-	joinReply       = 8
-	groupUpdate     = 11
-	groupWelcome    = 12
-	heartbeat       = 17
-	rejoinRequest   = 19
-)
-
-// multicast is the SessionType of a channel.
-const multicast = 2
-
-// These are protobuf field numbers in SLIM's messages.
-const (
-	fieldHeader, fieldSession               = 1, 2    // fields of Publish
-	fieldSource, fieldDestination, fieldTTL = 1, 2, 6 // fields of SLIMHeader
-	fieldHashes                             = 1       // a field of Name
-	fieldSessionType, fieldType             = 1, 2    // fields of SessionHeader
-	fieldSessionID, fieldMessageID          = 3, 4    // fields of SessionHeader
 )
 
 // maxSequenceID is the last id of a member's numbered messages, after which it goes on with 0. A message
@@ -39,17 +13,18 @@ const maxSequenceID = math.MaxUint32 / 2
 
 // header has what the filter needs of a channel's message. The names are hashed.
 type header struct {
-	kind, sessionID, messageID, ttl uint32
-	source, destination             uint64
+	kind                      messages.Type
+	sessionID, messageID, ttl uint32
+	source, destination       uint64
 }
 
 // isNumbered reports whether the message is data for all members, or a retry of such data for one.
-func (h *header) isNumbered() bool { return h.kind == data && h.messageID <= maxSequenceID }
+func (h *header) isNumbered() bool { return h.kind == messages.Data && h.messageID <= maxSequenceID }
 
 // admitsMember reports whether the message is part of a member's joining.
 func (h *header) admitsMember() bool {
 	switch h.kind {
-	case joinRequest, joinReply, groupUpdate, groupWelcome, rejoinRequest:
+	case messages.JoinRequest, messages.JoinReply, messages.GroupUpdate, messages.GroupWelcome, messages.RejoinRequest:
 		return true
 	}
 	return false
@@ -58,7 +33,7 @@ func (h *header) admitsMember() bool {
 // showsSender reports whether the message is one of those that tell on which side its sender is. Other
 // commands do not, since a late one can return to its sender, and has no number to recognize it by.
 func (h *header) showsSender() bool {
-	return h.kind == data || h.kind == acknowledgement || h.kind == heartbeat
+	return h.kind == messages.Data || h.kind == messages.DataAck || h.kind == messages.Heartbeat
 }
 
 // isAfter reports whether one id of a member's sequence is later than another, as SLIM's receiver
@@ -68,77 +43,16 @@ func isAfter(id, other uint32) bool {
 	return ahead != 0 && ahead <= maxSequenceID/2
 }
 
-// readHeader parses the beginning of a message, given with its gRPC prefix. ok is true only for a
-// channel's message whose two headers are complete and in the order in which nodes write them.
-func readHeader(start []byte, seed maphash.Seed) (h header, ok bool) {
-	publication := messages.FieldsOf(bodyOfPublication(start))
-	if !publication.Next() || publication.Number != fieldHeader {
+// headerOf returns what the filter needs of a publication. ok is true only for a channel's message with
+// both names. Each name is hashed by the part that nodes route by, which includes the instance's id.
+func headerOf(p *messages.Publication, seed maphash.Seed) (h header, ok bool) {
+	if !p.InChannel {
 		return h, false
 	}
-	routing := publication.Bytes()
-	if !publication.Next() || publication.Number != fieldSession {
-		return h, false
-	}
-	ok = h.readSession(publication.Bytes()) && h.readRouting(routing, seed) && !publication.Failed()
-	return h, ok
-}
-
-// bodyOfPublication returns as much of a publication's body as start has, or nil for another kind of message.
-func bodyOfPublication(start []byte) []byte {
-	kind, wireType, tagBytes := protowire.ConsumeTag(start[messages.PrefixBytes:])
-	if kind != messages.Publish || wireType != protowire.BytesType {
-		return nil
-	}
-	rest := start[messages.PrefixBytes+tagBytes:]
-	length, lengthBytes := protowire.ConsumeVarint(rest)
-	if lengthBytes < 0 {
-		return nil
-	}
-	rest = rest[lengthBytes:]
-	return rest[:min(length, uint64(len(rest)))]
-}
-
-// readSession parses a SessionHeader, and reports whether it is a channel's.
-func (h *header) readSession(encoded []byte) bool {
-	fields := messages.FieldsOf(encoded)
-	if !fields.Next() || fields.Number != fieldSessionType || fields.Varint() != multicast {
-		return false
-	}
-	for fields.Next() {
-		switch fields.Number {
-		case fieldType:
-			h.kind = uint32(fields.Varint())
-		case fieldSessionID:
-			h.sessionID = uint32(fields.Varint())
-		case fieldMessageID:
-			h.messageID = uint32(fields.Varint())
-		}
-	}
-	return !fields.Failed()
-}
-
-// readRouting parses a SLIMHeader, and reports whether it has both names.
-func (h *header) readRouting(encoded []byte, seed maphash.Seed) bool {
-	fields := messages.FieldsOf(encoded)
-	for fields.Next() {
-		switch fields.Number {
-		case fieldSource:
-			h.source = hashName(fields.Bytes(), seed)
-		case fieldDestination:
-			h.destination = hashName(fields.Bytes(), seed)
-		case fieldTTL:
-			h.ttl = uint32(fields.Varint())
-		}
-	}
-	return !fields.Failed() && h.source != 0 && h.destination != 0
-}
-
-// hashName hashes the part of a Name by which nodes route, which includes the instance's id. It returns
-// 0 if the name lacks that part.
-func hashName(encoded []byte, seed maphash.Seed) uint64 {
-	name := messages.FieldsOf(encoded)
-	if !name.Next() || name.Number != fieldHashes {
-		return 0
-	}
-	return maphash.Bytes(seed, name.Bytes())
+	routing, ok := p.Routing()
+	source, destination := routing.Source.RoutedPart(), routing.Destination.RoutedPart()
+	return header{
+		kind: p.Type, sessionID: p.SessionID, messageID: p.MessageID, ttl: routing.TTL,
+		source: maphash.Bytes(seed, source), destination: maphash.Bytes(seed, destination),
+	}, ok && source != nil && destination != nil
 }

@@ -113,7 +113,7 @@ func (f *fleet) forward(p packet, site int, back *line) {
 		isRoute := l.isInTree && l.from == site && (p.to == nil || f.leadsTo(l, p.to.site))
 		switch {
 		case !isRoute || l == back:
-		case l.filter.IsEcho(p.Encode()):
+		case l.filter.IsEcho(read(p.Encode())):
 			f.judgeDrop(p, l)
 		default:
 			l.queue = append(l.queue, p)
@@ -141,7 +141,7 @@ func (f *fleet) deliver(l *line) {
 	}
 	p := l.queue[0]
 	l.queue = l.queue[1:]
-	l.reverse.filter.ObserveIncoming(p.Encode())
+	l.reverse.filter.ObserveIncoming(read(p.Encode()))
 	if p.TTL--; p.TTL == 0 {
 		return
 	}

@@ -3,8 +3,6 @@ package guard
 import (
 	"errors"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
@@ -51,7 +49,7 @@ func (c *authorizer) setPolicy(policy *Policy) {
 }
 
 // authorize reports whether a message may pass to the node. After an error no further message should pass.
-func (c *authorizer) authorize(kind protowire.Number, encoded []byte, size int64) (passes bool, _ error) {
+func (c *authorizer) authorize(kind messages.Kind, encoded []byte, size int64) (passes bool, _ error) {
 	if c.linkNegotiated == (kind == link) {
 		return false, errNegotiation
 	}
@@ -59,8 +57,8 @@ func (c *authorizer) authorize(kind protowire.Number, encoded []byte, size int64
 	if kind == publish && (!c.isTenant || size <= maxMessageBytes && c.lastAllowedNames.matches(encoded)) {
 		return true, nil
 	}
-	var h header
-	if err := h.read(kind, encoded); err != nil {
+	h, err := readHeader(kind, encoded)
+	if err != nil {
 		return false, err
 	}
 	why := allowed
@@ -89,9 +87,9 @@ func (c *authorizer) recordConnectionState(h *header, size int64) {
 		c.linkID = h.linkID
 	case h.kind != subscribe:
 		return
-	case c.logTextBySubscription[h.destination.hashes] != "":
+	case c.logTextBySubscription[h.destination.Hashes] != "":
 	case len(c.logTextBySubscription) < maxSubscriptions:
-		c.logTextBySubscription[h.destination.hashes] = h.describe()
+		c.logTextBySubscription[h.destination.Hashes] = h.describe()
 	default:
 		c.subscriptionsOverflowed = true
 	}
@@ -100,7 +98,7 @@ func (c *authorizer) recordConnectionState(h *header, size int64) {
 		why = tooLarge
 	}
 	if why != allowed && c.firstViolation.reason == allowed {
-		c.firstViolation = violation{why, h.destination.hashes, h.describe()}
+		c.firstViolation = violation{why, h.destination.Hashes, h.describe()}
 	}
 }
 

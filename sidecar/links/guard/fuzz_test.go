@@ -70,10 +70,10 @@ func isBlank(message []byte) bool {
 	return ok && m.has(5) && !m.at(5).has(1)
 }
 
-func (d decoded) name() name {
-	n := name{hasTexts: d.has(2)}
+func (d decoded) name() messages.Name {
+	n := messages.Name{HasTexts: d.has(2)}
 	for i := range protoreflect.FieldNumber(3) {
-		n.hashes[i], n.texts[i] = d.at(1).get(i+1).Uint(), []byte(d.at(2).get(i+1).String())
+		n.Hashes[i], n.Texts[i] = d.at(1).get(i+1).Uint(), []byte(d.at(2).get(i+1).String())
 	}
 	return n
 }
@@ -98,7 +98,7 @@ func scan(message []byte, cut int) (h header, _ error) {
 		for len(p) > 0 {
 			n, hasHeader, err := s.Next(p)
 			if hasHeader {
-				err = h.read(s.Head().Kind, s.Head().Header)
+				h, err = readHeader(s.Head().Kind, s.Head().Header)
 			}
 			if p = p[n:]; err != nil {
 				return header{}, err

@@ -184,8 +184,8 @@ func TestAnAllowedMessageVouchesOnlyForItsLikeUnderTheSameRules(t *testing.T) {
 		notExported:   publication(own, db),
 		foreignSource: publication(theirs, chat),
 		foreignName:   subscription(chat),
-		steering:      publication(own, chat, number(fieldForwardTo, 1)),
-		unreadable:    publication(own, chat, field(fieldDestination, encodeName(db))),
+		steering:      publication(own, chat, number(8, 1)),
+		unreadable:    publication(own, chat, field(2, encodeName(db))),
 	} {
 		linked(platform("enforce")).send(good, message).wantShown(t, want, true)
 	}

@@ -17,18 +17,8 @@ const maxPairBytes = 1 << 10
 // readNamePair returns the source and destination from an encoded message header, without decoding
 // them. ok is false if the header has anything else that could affect whether the message is allowed.
 func readNamePair(encoded []byte) (pair namePair, ok bool) {
-	f := messages.FieldsOf(encoded)
-	for f.Next() {
-		switch f.Number {
-		case fieldSource:
-			pair.source = f.Bytes()
-		case fieldDestination:
-			pair.destination = f.Bytes()
-		case fieldRecvFrom, fieldForwardTo:
-			return pair, false
-		}
-	}
-	return pair, !f.Failed() && len(pair.source) > 0
+	routing, ok := messages.ReadRouting(encoded)
+	return namePair{routing.Source, routing.Destination}, ok && !routing.BypassesRoutes
 }
 
 func (l *namePair) matches(encoded []byte) bool {

@@ -96,8 +96,8 @@ func (p *Policy) verdict(tenant string, h *header) reason {
 	case h.kind == link && p.isOtherGroupsLink(tenant, h.linkID):
 		return foreignLink
 	case h.kind == publish:
-		return p.PublishVerdict(tenant, h.source.hashes, h.destination.hashes)
-	case (h.kind == subscribe || h.kind == unsubscribe) && !p.mayAnnounce(tenant, h.destination.hashes):
+		return p.PublishVerdict(tenant, h.source.Hashes, h.destination.Hashes)
+	case (h.kind == subscribe || h.kind == unsubscribe) && !p.mayAnnounce(tenant, h.destination.Hashes):
 		return foreignName
 	}
 	return allowed

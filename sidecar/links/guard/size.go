@@ -15,7 +15,7 @@ const maxStoredBytes = 4 << 10
 
 // isTooLarge reports whether a message exceeds a size limit. size is the length of the whole message, in bytes.
 func (h *header) isTooLarge(size int64) bool {
-	switch texts := h.destination.texts; {
+	switch texts := h.destination.Texts; {
 	case h.kind == link:
 		return size > maxStoredBytes
 	case h.kind == subscribe && len(texts[0])+len(texts[1])+len(texts[2]) > maxStoredBytes:

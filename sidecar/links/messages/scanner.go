@@ -8,17 +8,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// These are the field numbers of SLIM's Message. Each but Metadata is a kind of message; if several
-// occur, the last one counts.
-const (
-	Subscribe protowire.Number = 1 + iota
-	Unsubscribe
-	Publish
-	Metadata
-	Link
-	Acknowledgement
-)
-
 const (
 	// maxCommandBytes bounds a message that carries a session command, since a node can enlarge it by
 	// more than half when it re-encodes it. Such a command may list participants, and a negative state
@@ -31,12 +20,6 @@ const (
 	PrefixBytes = 5
 	// maxTagBytes is the longest encoding of a protobuf tag and the varint after it.
 	maxTagBytes = 2 * binary.MaxVarintLen64
-	// fieldHeader is the number of the header, the first field in the body of every message but an
-	// acknowledgement. fieldUnknown is a number that a Link message does not define; Blank uses it to
-	// hide the header.
-	fieldHeader, fieldUnknown = 1, 15
-	// fieldContent is a publication's content, which is application data or a session command (fieldCommand).
-	fieldContent, fieldCommand = 3, 2
 )
 
 var (
@@ -69,7 +52,7 @@ const (
 type Scanner struct {
 	state scanState
 	// kind is the current message's kind, such as Publish, and header collects its encoded header.
-	kind   protowire.Number
+	kind   Kind
 	header []byte
 	// These are byte offsets in the current message, from the start of its gRPC prefix: the scanner's
 	// position, and the ends of the current field's value, of the body and of the message.
@@ -83,7 +66,7 @@ type Scanner struct {
 
 // MessageHead describes a message whose header is complete.
 type MessageHead struct {
-	Kind protowire.Number
+	Kind Kind
 	// Header is the first field of the body. It is valid until the next message begins.
 	Header []byte
 	// Size is the length of the whole message in bytes, without its gRPC prefix.

@@ -54,7 +54,10 @@ func (s *Delayer) Wrap(remote, node net.Conn, runRecovering func(run func())) (_
 func (c *conn) hooks() messages.Hooks {
 	return messages.Hooks{
 		// An echo takes the slow path, on which it can be blanked.
-		SkipsParsing: func(message []byte) bool { return isNotHandshake(message) && !c.isEcho(message) },
+		SkipsParsing: func(message []byte) bool {
+			p, ok := messages.ReadPublication(message)
+			return !ok || !p.Type.IsCommand() && !c.isEcho(&p)
+		},
 		Decide: func(head messages.MessageHead) (messages.Verdict, error) {
 			switch {
 			case head.Kind != messages.Publish:
@@ -64,14 +67,21 @@ func (c *conn) hooks() messages.Hooks {
 			}
 			return messages.Previewed, nil
 		},
-		Blanks:       c.dropsEcho,
+		Blanks: func(start []byte) bool {
+			p, ok := messages.ReadPublication(start)
+			return ok && c.dropsEcho(&p)
+		},
 		OnUnreadable: func(error) error { return nil },
 		Withhold: func(message []byte) bool {
-			if c.dropsEcho(message) {
+			p, ok := messages.ReadPublication(message)
+			if !ok {
+				return false
+			}
+			if c.dropsEcho(&p) {
 				messages.Blank(message)
 				return false
 			}
-			h, ok := readHandshake(message)
+			h, ok := handshakeOf(&p)
 			return ok && c.stage.maybeDelay(c, &h, message)
 		},
 		OnStreamEnd: func() {
@@ -81,18 +91,18 @@ func (c *conn) hooks() messages.Hooks {
 	}
 }
 
-// isEcho shows the beginning of a message to the link's filter, and reports whether it is an echo.
-func (c *conn) isEcho(start []byte) bool {
+// isEcho shows a publication to the link's filter, and reports whether it is an echo.
+func (c *conn) isEcho(p *messages.Publication) bool {
 	if c.isFromNode {
-		return c.echoes.IsEcho(start)
+		return c.echoes.IsEcho(p)
 	}
-	c.echoes.ObserveIncoming(start)
+	c.echoes.ObserveIncoming(p)
 	return false
 }
 
 // dropsEcho is isEcho for a caller that then blanks the message. It counts the echo.
-func (c *conn) dropsEcho(start []byte) bool {
-	if !c.isEcho(start) {
+func (c *conn) dropsEcho(p *messages.Publication) bool {
+	if !c.isEcho(p) {
 		return false
 	}
 	c.stage.mu.Lock()

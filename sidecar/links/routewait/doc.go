@@ -16,7 +16,7 @@
 //
 //	stage.go      the interface to the rest of the sidecar
 //	queries.go    which names are new, and what the leader has yet to answer
-//	handshake.go  reads the messages that begin a session
+//	handshake.go  which messages begin a session
 //	waits.go      decides which of them wait, and what becomes of retries
 //	closing.go    which closed channels could still mislead a request
 //	callers.go    which routes of withdrawn names stay, since their client may be back

@@ -38,12 +38,15 @@ const (
 )
 
 // member identifies an application in a session, by the hash of its name and the session id.
-type member struct{ name, sessionID uint64 }
+type member struct {
+	name      uint64
+	sessionID uint32
+}
 
 // exchangeKey identifies a message together with its retries and its replies.
 type exchangeKey struct {
 	sender    member
-	messageID uint64
+	messageID uint32
 	// link is the connection that carries a message to a channel, and nil for other messages. A copy of
 	// the message on another link is not a retry, and is delayed separately.
 	link *conn
@@ -82,17 +85,17 @@ func (s *Delayer) maybeDelay(c *conn, h *handshake, message []byte) bool {
 	defer s.mu.Unlock()
 	sender, receiver := member{s.hash(h.source), h.sessionID}, member{s.hash(h.destination), h.sessionID}
 	w := &delayedMessage{key: exchangeKey{sender: sender, messageID: h.messageID}, conn: c, message: message}
-	if h.kind == memberState {
+	if h.kind == messages.MemberState {
 		w.key.link = c
 	}
-	isRequest := h.kind == discoveryRequest || h.kind == memberState
+	isRequest := h.kind == messages.DiscoveryRequest || h.kind == messages.MemberState
 	if isRequest {
 		s.callers.add(sender.name)
 	}
 	switch earlier := s.delayedMessages[w.key]; {
-	case h.kind == groupClose:
+	case h.kind == messages.GroupClose:
 		s.onChannelClose(c, h)
-	case h.kind == discoveryReply, h.kind == joinReply:
+	case h.kind == messages.DiscoveryReply, h.kind == messages.JoinReply:
 		if request := s.delayedMessages[exchangeKey{sender: receiver, messageID: h.messageID}]; request != nil && request.conn == c.reverse {
 			request.blankDuplicateReply(message)
 		}
@@ -101,9 +104,9 @@ func (s *Delayer) maybeDelay(c *conn, h *handshake, message []byte) bool {
 	case !s.isActive():
 	case isRequest:
 		s.delayRequest(w, h)
-	case h.kind == joinRequest:
+	case h.kind == messages.JoinRequest:
 		s.delayJoin(w, h, receiver)
-	case h.kind == groupAck:
+	case h.kind == messages.GroupAck:
 		s.delayAck(w, h)
 	}
 	return s.delayedMessages[w.key] == w
@@ -223,7 +226,7 @@ func (s *Delayer) handleRetry(c *conn, w *delayedMessage, h *handshake, message 
 		messages.Blank(w.message) // Make the node discard the original, and let the retry pass, since the original's link may have died.
 		s.release(w)
 	case c != w.conn:
-	case h.kind == groupAck:
+	case h.kind == messages.GroupAck:
 		w.blankDuplicateReply(message)
 	case w.replyCount == 0:
 		w.retryCount++

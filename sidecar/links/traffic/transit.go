@@ -1,11 +1,6 @@
 package traffic
 
-import (
-	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
-
-	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-)
+import "github.com/slim-cp/slim-cp/sidecar/links/messages"
 
 // A stopping hub waits for the messages that are in transit through it, but not for those of its own
 // applications, which never cease (protocol B2). Only the names distinguish the two.
@@ -59,39 +54,15 @@ func (c *conn) addTransit(sum Transit, own Services) Transit {
 }
 
 // isTransit reports whether a message is only relayed by the node: neither its source nor its
-// destination is in own. It parses only the message's beginning, and relies on the order in which nodes
-// write fields: the header first, and in it source and then destination.
+// destination is in own. head is the message's beginning.
 func isTransit(head []byte, own Services) bool {
-	const publish, header, source, destination = 3, 1, 1, 2
 	if own == nil {
 		return false
 	}
-	head, _ = enterField(head, publish)
-	head, _ = enterField(head, header)
-	for _, field := range []protowire.Number{source, destination} {
-		content, size := enterField(head, field)
-		var name dataplanepb.Name
-		if size == 0 || size > uint64(len(content)) || proto.Unmarshal(content[:size], &name) != nil {
-			return false
-		}
-		if hashes := name.GetName(); own[[3]uint64{hashes.GetComponent_0(), hashes.GetComponent_1(), hashes.GetComponent_2()}] {
-			return false
-		}
-		head = content[size:]
+	isForeign := func(encoded messages.EncodedName) bool {
+		name, ok := encoded.Decode()
+		return ok && !own[name.Hashes]
 	}
-	return true
-}
-
-// enterField returns the bytes after a field's tag and length, and that length. It returns nil if b
-// does not begin with the field.
-func enterField(b []byte, field protowire.Number) (rest []byte, size uint64) {
-	number, kind, n := protowire.ConsumeTag(b)
-	if number != field || kind != protowire.BytesType {
-		return nil, 0
-	}
-	size, m := protowire.ConsumeVarint(b[n:])
-	if m < 0 {
-		return nil, 0
-	}
-	return b[n+m:], size
+	source, destination, ok := messages.NamesAtStart(head)
+	return ok && isForeign(source) && isForeign(destination)
 }

@@ -16,6 +16,7 @@
 // Read these files first:
 //
 //   - service.go has the table of streams, and stream.go a stream's life cycle.
+//   - admission.go decides whether a node gets in, and verdict.go carries that out.
 //   - states.go has the phases of a stream and their invariants.
 //   - registration.go and reader.go handle a node's messages.
 //   - calls.go sends the leader's requests.

@@ -3,7 +3,6 @@ package southbound
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -121,13 +120,6 @@ func (st *stream) awaitPermits() (answered, ended func(), full bool) {
 	return answered, func() { st.releaseSessionPermit(); ofHost() }, !ok && ctx.Err() == nil
 }
 
-// endForRetry flushes the outbox of a node that has been answered, and returns the error that ends its
-// stream so that it registers again.
-func (st *stream) endForRetry() error {
-	st.flush()
-	return errRetryAfterLimit
-}
-
 // contextUntilDrain returns a context that ends with the stream, or when the replica drains.
 func (st *stream) contextUntilDrain() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(st.ctx)
@@ -153,33 +145,6 @@ func (st *stream) limitConnectionDetails() {
 func (st *stream) blockingFleetLimit() fsm.Limit {
 	node := st.registration.credentials
 	return st.service.store.View().RegistrationLimit(node.Group, node.Node)
-}
-
-// awaitFleetCapacity makes a node wait while a limit of the fleet configuration keeps it from
-// registering. The node is answered as if registered: its group is only known once it has the response
-// headers, and from then on it gives up if it gets no answer. When there is capacity its stream ends,
-// and it registers again. Meanwhile it uses no permit that other groups need.
-func (st *stream) awaitFleetCapacity() error {
-	if limit := st.blockingFleetLimit(); limit != "" {
-		st.reportLimitWait(string(limit))
-	}
-	st.releaseSessionPermit()
-	budget.Registered(st.rpc.Context())
-	release, mayWait := st.service.limits.waitingPerGroup.TryAcquire(st.registration.credentials.Group + "/")
-	defer release()
-	st.answerAndDiscard()
-	for {
-		select {
-		case <-time.After(capacityPollInterval + rand.N(capacityPollInterval)):
-		case <-st.service.draining.Done():
-			return st.drain()
-		case <-st.ctx.Done():
-			return context.Cause(st.ctx)
-		}
-		if !mayWait || st.blockingFleetLimit() == "" {
-			return st.endForRetry()
-		}
-	}
 }
 
 // nextBatch returns the next proposal, or nil. It drops the names that are over a fleet limit, since

@@ -156,8 +156,8 @@ func TestOnlyTheRequestInFlightKeepsItsQuota(t *testing.T) {
 				d.acquireFullStateQuota(slot.Links, budget/2)
 			}
 			d.slot.Execute(d.sendRequest(slot.Request{
-				Calls: []southbound.Call{{ListRoutes: true}}, KeepsMemoryQuota: true,
-				Handle: func([]southbound.Answer) slot.Next { return slot.Done(slot.Nothing) },
+				Calls: []slot.Call{{Call: southbound.Call{ListRoutes: true}}}, KeepsMemoryQuota: true,
+				Then: func() slot.Next { return slot.Done(slot.Nothing) },
 			}))
 			if d.yieldUnusedQuota(slot.Links); !fits(budget / 2) {
 				t.Errorf("a list is in flight: %v; the other place keeps its room", isList)

@@ -93,26 +93,20 @@ func (d *driverState) requeue(work slot.Work, delay time.Duration) {
 }
 
 // sendRequest returns the action that sends a request which may change the node's links or routes. The
-// request's handler may change the mirror, so onMirrorChanged is called after it.
+// request's handlers may change the mirror, so onMirrorChanged is called after them.
 func (d *driverState) sendRequest(request slot.Request) slot.Next {
 	d.routesVerifiedIndex = 0
-	request.Handle = d.notifyingMirrorChange(request.Handle)
-	return slot.Send(request)
-}
-
-func (d *driverState) notifyingMirrorChange(handle slot.Handler) slot.Handler {
-	return func(answers []southbound.Answer) slot.Next {
+	then := request.Then
+	request.Then = func() slot.Next {
 		defer d.onMirrorChanged(false)
-		return handle(answers)
+		return then()
 	}
+	return slot.Send(request)
 }
 
 // commandRequest returns the request that sends one command. Its handler gets the node's acknowledgement.
 func commandRequest(command *controllerpb.ConfigurationCommand, handle func(*controllerpb.ConfigurationCommandAck) slot.Next) slot.Request {
-	return slot.Request{
-		Calls:  []southbound.Call{{Command: command}},
-		Handle: func(answers []southbound.Answer) slot.Next { return handle(answers[0].Ack) },
-	}
+	return slot.OneCall(southbound.Call{Command: command}, func(answer southbound.Answer) slot.Next { return handle(answer.Ack) })
 }
 
 // send hands one call to the node's stream. Only the slot calls it.

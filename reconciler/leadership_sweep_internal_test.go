@@ -93,7 +93,7 @@ func TestASweepComparesRoutesAfterACommandOrNewTrees(t *testing.T) {
 		d, _ := l.driver(link.SourceNode)
 		l.sweepSource()
 		d.mu.Lock()
-		d.slot.Execute(d.sendRequest(slot.Request{Calls: []southbound.Call{{}}, Handle: func([]southbound.Answer) slot.Next { return slot.Done(slot.Nothing) }}))
+		d.slot.Execute(d.sendRequest(slot.Request{Calls: []slot.Call{{}}, Then: func() slot.Next { return slot.Done(slot.Nothing) }}))
 		d.mu.Unlock()
 		l.asked(d.id, func(southbound.Call) bool { return true })[0].answer(southbound.Answer{})
 		if !l.sweepSource() {

@@ -130,14 +130,12 @@ func (d *listDriver) serveListRequest() slot.Next {
 	request := d.requests[0]
 	d.requests = d.requests[1:]
 	d.l.countRead(d.id, request.why)
+	list := southbound.Call{ListConnections: request.wantsConnections, ListRoutes: !request.wantsConnections}
 	next := d.sendRequest(slot.Request{
-		Calls:            []southbound.Call{{ListConnections: request.wantsConnections, ListRoutes: !request.wantsConnections}},
+		Calls:            []slot.Call{{Call: list, Handle: request.deliver}},
+		Then:             func() slot.Next { return slot.Done(slot.Nothing) },
 		OnFailure:        request.fail,
 		KeepsMemoryQuota: !request.wantsConnections,
-		Handle: func(answers []southbound.Answer) slot.Next {
-			request.deliver(answers[0])
-			return slot.Done(slot.Nothing)
-		},
 	})
 	if len(d.requests) > 0 {
 		return next.ThenRequeue(slot.Links) // Another list request waits. A pass of either kind serves it.

@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -86,7 +87,7 @@ func groupByName(routes []mirror.Key) iter.Seq[[]mirror.Key] {
 // repinCalls returns the calls that pin installed routes at a node with peers. Each name gets two: one
 // deletes its routes, and one sets them with the pin's suffix. The mirror counts the routes as pinned
 // from now on.
-func (d *routeDriver) repinCalls(routes []mirror.Key) (calls []southbound.Call) {
+func (d *routeDriver) repinCalls(routes []mirror.Key, answers *routeAnswers) (calls []slot.Call) {
 	for ofName := range groupByName(routes) {
 		var deletes, sets []byte
 		for _, route := range ofName {
@@ -97,7 +98,11 @@ func (d *routeDriver) repinCalls(routes []mirror.Key) (calls []southbound.Call) 
 			sets = appendRoute(sets, push.RoutesToSet, route, pinnedText)
 			d.mirror.RecordPin(route, false)
 		}
-		calls = append(calls, southbound.Call{Encoded: deletes, Brief: true}, southbound.Call{Encoded: sets, Brief: true})
+		repin := &repinAnswers{routes: ofName}
+		answers.repins = append(answers.repins, repin)
+		calls = append(calls,
+			slot.Call{Call: southbound.Call{Encoded: deletes, Brief: true}, Handle: slot.StoreIn(&repin.deletions)},
+			slot.Call{Call: southbound.Call{Encoded: sets, Brief: true}, Handle: slot.StoreIn(&repin.sets)})
 	}
 	return calls
 }
@@ -105,20 +110,22 @@ func (d *routeDriver) repinCalls(routes []mirror.Key) (calls []southbound.Call) 
 // handlePeerPinAnswers handles the answers of a node with peers about pinned routes: new ones, and
 // installed ones that were deleted and set again as pinned. After a full state the latter have no
 // answers of their own, but the route list is read anyway.
-func (d *routeDriver) handlePeerPinAnswers(c routeChanges, ofSets ackLookup, answers []southbound.Answer) {
+func (d *routeDriver) handlePeerPinAnswers(c routeChanges, ofSets ackLookup, answers *routeAnswers) {
 	for _, route := range c.pinnedSets {
 		d.planPinCheck(route, true, ofSets(route).GetSuccess(), isRefusedSet(ofSets(route)))
 	}
-	if len(answers) == 0 {
-		return
-	}
-	for ofName := range groupByName(c.routesToRepin) {
-		ofDeletes, ofPins := acksOf(answers[0]), acksOf(answers[1])
-		answers = answers[2:]
-		for _, route := range ofName {
+	for _, repin := range answers.repins {
+		ofDeletes, ofPins := acksOf(repin.deletions), acksOf(repin.sets)
+		for _, route := range repin.routes {
 			allDone := ofDeletes(route).GetSuccess() && ofPins(route).GetSuccess()
 			d.mirror.RecordPin(route, allDone)
 			d.planPinCheck(route, true, allDone, isRefusedSet(ofPins(route)))
 		}
 	}
+}
+
+// repinAnswers are a node's answers to the two calls that pin the installed routes of one name.
+type repinAnswers struct {
+	routes          []mirror.Key
+	deletions, sets southbound.Answer
 }

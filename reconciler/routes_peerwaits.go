@@ -62,6 +62,12 @@ func (c routeChanges) isEmpty() bool {
 	return len(c.deletes)+len(c.sets)+len(c.pins)+len(c.routesToRepin) == 0
 }
 
+// routeAnswers are a node's answers to routeChanges. Each call stores its own.
+type routeAnswers struct {
+	deletions, sets, pins southbound.Answer
+	repins                []*repinAnswers
+}
+
 // pinsAtNodeWithPeers returns the routes that are set with the pin's suffix while they have no plain form.
 func (c routeChanges) pinsAtNodeWithPeers() []mirror.Key {
 	return slices.Concat(c.pinnedSets, c.routesToRepin)
@@ -126,9 +132,9 @@ func (d *routeDriver) needsFullStateForDeadPeer(c routeChanges) bool {
 }
 
 // sendDeltasOrFullState sends route changes as deltas (incremental commands), or as one full state. In
-// either case handle gets one answer for the deletions and one for the new routes, if there are any.
-// After deltas, the answers for the pins follow.
-func (d *routeDriver) sendDeltasOrFullState(work slot.Work, c routeChanges, handle slot.Handler) slot.Next {
+// either case handle gets one answer for the deletions and one for the new routes. Only deltas have
+// answers about pins.
+func (d *routeDriver) sendDeltasOrFullState(work slot.Work, c routeChanges, handle func(*routeAnswers) slot.Next) slot.Next {
 	var states stepStates
 	d.mirror.RecordPinnedSets(c.pinnedSets)
 	if len(c.pins) == 0 && (c.asFullState || d.needsFullStateForDeadPeer(c)) {
@@ -168,30 +174,31 @@ func (d *routeDriver) encodeStepStates(view *fsm.View, c routeChanges, spares []
 
 func keepEveryLink(string, *mirror.Link) bool { return true }
 
-func (d *routeDriver) sendAsDeltas(c routeChanges, handle slot.Handler) slot.Next {
-	var calls []southbound.Call
+func (d *routeDriver) sendAsDeltas(c routeChanges, handle func(*routeAnswers) slot.Next) slot.Next {
+	var calls []slot.Call
+	var answers routeAnswers
 	spares := d.spareRoutes(d.l.view(), c.pinsAtNodeWithPeers(), c.deletes)
 	if len(c.deletes) > 0 {
-		calls = append(calls, d.routeCall(push.RoutesToDelete, c.deletes, c.refusableDeletes))
+		deletion := d.routeCall(push.RoutesToDelete, c.deletes, c.refusableDeletes)
+		calls = append(calls, slot.Call{Call: deletion, Handle: slot.StoreIn(&answers.deletions)})
 	}
 	if len(c.sets) > 0 {
-		calls = append(calls, d.routeCall(push.RoutesToSet, c.sets, nil))
+		calls = append(calls, slot.Call{Call: d.routeCall(push.RoutesToSet, c.sets, nil), Handle: slot.StoreIn(&answers.sets)})
 	}
 	if len(c.pins) > 0 {
-		calls = append(calls, d.pinCalls(c.pins)...)
+		calls = append(calls, d.pinCalls(c.pins, slot.StoreIn(&answers.pins))...)
 	}
-	calls = append(calls, d.repinCalls(c.routesToRepin)...)
+	calls = append(calls, d.repinCalls(c.routesToRepin, &answers)...)
 	sent := time.Now()
-	request := slot.Request{Calls: calls, RoutesToSet: c.sets, Handle: func(answers []southbound.Answer) slot.Next {
+	return d.sendRequest(slot.Request{Calls: d.withSpareDeltas(calls, spares), RoutesToSet: c.sets, Then: func() slot.Next {
 		if time.Since(sent) >= deadPeerWait {
 			d.noDeadPeerAtIndex = 0 // The slow answer suggests that a sibling has died since that index.
 		}
-		return handle(answers)
-	}}
-	return d.sendRequest(d.withSpareDeltas(request, spares))
+		return handle(&answers)
+	}})
 }
 
-func (d *routeDriver) sendAsFullState(states stepStates, c routeChanges, handle slot.Handler) slot.Next {
+func (d *routeDriver) sendAsFullState(states stepStates, c routeChanges, handle func(*routeAnswers) slot.Next) slot.Next {
 	view, sent := d.l.view(), time.Now()
 	// Find a new route for which the node must wait for its peers, so that a quick answer shows that
 	// none is dead. The node notifies its peers only of a name that it neither serves nor routes yet.
@@ -199,23 +206,19 @@ func (d *routeDriver) sendAsFullState(states stepStates, c routeChanges, handle 
 		_, own := desired.AnnouncerOf(view, d.id, route.Name.Name())
 		return !own && !d.mirror.HasRouteOfName(route.Name)
 	})
-	calls := []southbound.Call{states.change.call(len(c.deletes) + len(c.routesToRepin))}
-	request := slot.Request{Calls: calls, RoutesToSet: c.sets, KeepsMemoryQuota: true, Handle: func(whole []southbound.Answer) slot.Next {
-		answer := whole[0]
+	var answer southbound.Answer
+	calls := states.calls(len(c.deletes)+len(c.routesToRepin), slot.StoreIn(&answer))
+	return d.sendRequest(slot.Request{Calls: calls, RoutesToSet: c.sets, KeepsMemoryQuota: true, Then: func() slot.Next {
 		if newlyOffered >= 0 && time.Since(sent) < deadPeerWait && (answer.AllRoutesDone || routeAcks(answer.Ack)[c.sets[newlyOffered]].GetSuccess()) {
 			d.noDeadPeerAtIndex = view.Index()
 		}
 		d.readSchedule.Request(resync.FullState) // Read the route list: a route that the mirror took for undeletable may have gone with the full state.
-		var answers []southbound.Answer
+		answers := routeAnswers{sets: answer}
 		if len(c.deletes) > 0 {
-			answers = append(answers, answerToDeletions(answer, c.deletes))
+			answers.deletions = answerToDeletions(answer, c.deletes)
 		}
-		if len(c.sets) > 0 {
-			answers = append(answers, answer)
-		}
-		return handle(answers)
-	}}
-	return d.sendRequest(states.withSpares(request))
+		return handle(&answers)
+	}})
 }
 
 // answerToDeletions extracts the acknowledgements of deleted routes from a full state's answer, in the

@@ -63,22 +63,21 @@ func (d *routeDriver) keepsOtherInstance(view *fsm.View, route mirror.Key, isRem
 	return false
 }
 
-// withSpareDeltas returns a request that sets the spare routes ahead of the given request's calls, and
-// deletes them afterwards.
-func (d *routeDriver) withSpareDeltas(request slot.Request, spares []mirror.Key) slot.Request {
+// withSpareDeltas adds to calls one that sets the spare routes ahead of them, and one that deletes those
+// routes afterwards.
+func (d *routeDriver) withSpareDeltas(calls []slot.Call, spares []mirror.Key) []slot.Call {
 	if len(spares) == 0 {
-		return request
+		return calls
 	}
-	request = surround(request, d.routeCall(push.RoutesToSet, spares, nil), d.routeCall(push.RoutesToDelete, spares, nil))
-	handle := request.Handle
-	request.Handle = func(answers []southbound.Answer) slot.Next {
-		ofDeletes := acksOf(answers[len(answers)-1])
+	onDeleted := func(answer southbound.Answer) {
+		ofDeletes := acksOf(answer)
 		if slices.ContainsFunc(spares, func(spare mirror.Key) bool { return !ofDeletes(spare).GetSuccess() }) {
 			d.requestRead(resync.DeletionUnproven)
 		}
-		return handle(answers)
 	}
-	return request
+	set := slot.Call{Call: d.routeCall(push.RoutesToSet, spares, nil)}
+	remove := slot.Call{Call: d.routeCall(push.RoutesToDelete, spares, nil), Handle: onDeleted}
+	return slices.Concat([]slot.Call{set}, calls, []slot.Call{remove})
 }
 
 // stepStates are the full states of one step. A node sets the routes of a full state in any order, so
@@ -94,12 +93,13 @@ func (s stepStates) canBeSent() bool {
 	return s.change.encoded != nil && s.addSpares.omittedRouteCount+s.change.omittedRouteCount == 0
 }
 
-// withSpares returns a request that sends the states of the spare routes around the given request's calls.
-func (s stepStates) withSpares(request slot.Request) slot.Request {
+// calls returns the calls that send the states. handle gets the answer to the change, which deletes so many routes.
+func (s stepStates) calls(deletionCount int, handle func(southbound.Answer)) []slot.Call {
+	change := slot.Call{Call: s.change.call(deletionCount), Handle: handle}
 	if s.spareCount == 0 {
-		return request
+		return []slot.Call{change}
 	}
-	return surround(request, s.addSpares.call(0), s.deleteSpares.call(s.spareCount))
+	return []slot.Call{{Call: s.addSpares.call(0)}, change, {Call: s.deleteSpares.call(s.spareCount)}}
 }
 
 // spareStatesBytes estimates the memory of the two full states that spare routes add to a step.
@@ -108,12 +108,4 @@ func (d *routeDriver) spareStatesBytes(c routeChanges, spares []mirror.Key) int 
 		return 0
 	}
 	return 2 * (d.mirror.RouteCount() + len(c.sets)) * resync.EncodedRouteBytes
-}
-
-// surround adds a first and a last call to a request, whose handler gets the answers to neither.
-func surround(request slot.Request, first, last southbound.Call) slot.Request {
-	handle := request.Handle
-	request.Calls = slices.Concat([]southbound.Call{first}, request.Calls, []southbound.Call{last})
-	request.Handle = func(answers []southbound.Answer) slot.Next { return handle(answers[1 : len(answers)-1]) }
-	return request
 }

@@ -1,16 +1,16 @@
 // Package slot keeps the driver's central rule: a node has one request in flight (protocol C1).
 //
-// Nobody takes or frees the slot by hand. Each pass of a driver and each handler returns a [Next],
+// Nobody takes or frees the slot by hand. Each pass of a driver and each [Request] ends with a [Next],
 // which describes the next action, and [Slot.Execute] carries that out. So a handler cannot forget the
-// slot and leave its node without commands. This example reads a node's connections, and has its links
-// compared afterwards:
+// slot and leave its node without commands. This example reads a node's two lists, each with its own
+// handler, and has its links compared afterwards:
 //
 //	return slot.Send(slot.Request{
-//		Calls: []southbound.Call{{ListConnections: true}},
-//		Handle: func(answers []southbound.Answer) slot.Next {
-//			use(answers[0].Connections)
-//			return slot.Done(slot.Links)
+//		Calls: []slot.Call{
+//			{Call: southbound.Call{ListConnections: true}, Handle: onConnections},
+//			{Call: southbound.Call{ListRoutes: true}, Handle: onRoutes},
 //		},
+//		Then: func() slot.Next { return slot.Done(slot.Links) },
 //	})
 //
 // A handler gets only answers. The slot deals with everything else (protocol C9):

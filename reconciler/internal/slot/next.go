@@ -20,13 +20,24 @@ const (
 	Nothing Work = 0
 )
 
-// Request is one or more calls to a node, with the handler of their answers.
+// Call is one message to a node, with the handler of its answer.
+type Call struct {
+	southbound.Call
+	// Handle gets the node's answer. It is nil if that answer does not matter.
+	Handle func(southbound.Answer)
+}
+
+// Request is a list of calls to a node, and what follows them.
+//
+// No handler runs until the node has answered every call, and none if one call has failed. The handlers
+// then run in the order of their calls, and Then runs last, all with the slot still taken and the
+// driver's lock held. So a caller can add a call anywhere, and no other handler notices.
 type Request struct {
-	// Calls are sent without a wait between them. If one of them fails, the request has failed.
-	Calls []southbound.Call
-	// Handle gets an answer for each call, with the slot still taken and the driver's lock held.
-	Handle Handler
-	// OnFailure, if it is set, gets the error for which Handle is not called. It may be called more than once.
+	// Calls are sent without a wait between them.
+	Calls []Call
+	// Then returns the next action.
+	Then func() Next
+	// OnFailure, if it is set, gets the error for which no handler runs. It may be called more than once.
 	OnFailure func(error)
 
 	// HasListPermit is true if the calls read the node's lists with a permit of the resync.Limiter. Any
@@ -40,13 +51,24 @@ type Request struct {
 	// UnboundedDialLinkID is the id of the link that the request dials without a timeout, if it does.
 	UnboundedDialLinkID string
 
-	// awaitSentCommand is set instead of Calls if package southbound has already sent the command. It
+	// awaitSentCommand is set if package southbound has already sent the request's only call. It
 	// registers the callbacks for the answer.
 	awaitSentCommand func(done func(southbound.Answer), late, silent func())
 }
 
-// Handler processes the answers to a request, and returns the next action.
-type Handler func(answers []southbound.Answer) Next
+// OneCall returns the request of a single call, whose answer decides the next action.
+func OneCall(call southbound.Call, handle func(southbound.Answer) Next) Request {
+	var answer southbound.Answer
+	return Request{
+		Calls: []Call{{Call: call, Handle: StoreIn(&answer)}},
+		Then:  func() Next { return handle(answer) },
+	}
+}
+
+// StoreIn returns the handler of a call that keeps its answer for the request's Then.
+func StoreIn(answer *southbound.Answer) func(southbound.Answer) {
+	return func(received southbound.Answer) { *answer = received }
+}
 
 // Next is the action that follows a driver's pass, or a node's answer. It has no effect until it is
 // passed to Slot.Execute. The zero value is invalid.
@@ -86,13 +108,15 @@ func Later(again Work, delay time.Duration) Next {
 	return Next{kind: kindLater, workToRequeue: again, delay: delay}
 }
 
-// Send sends a request, which keeps the slot taken until its handler has returned the next action.
+// Send sends a request, which keeps the slot taken until its Then has returned the next action.
 func Send(request Request) Next { return Next{kind: kindSend, request: request} }
 
 // AwaitFirstCommand returns the action that takes the slot until the node answers the first command of
 // its stream. The replica has sent that command before the driver began (protocol C3).
-func AwaitFirstCommand(first southbound.First, handle Handler) Next {
-	return Send(Request{Handle: handle, awaitSentCommand: first.OnAnswer})
+func AwaitFirstCommand(first southbound.First, handle func(southbound.Answer) Next) Next {
+	request := OneCall(southbound.Call{}, handle)
+	request.awaitSentCommand = first.OnAnswer
+	return Send(request)
 }
 
 // Propose returns the action that proposes a command to the Raft log, such as the outcome of a request.

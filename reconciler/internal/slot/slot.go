@@ -183,10 +183,14 @@ func (s *Slot) queuePending(delay time.Duration) {
 func (s *Slot) send(f *operation, request Request) {
 	late := func() { s.onLateAnswer(f) }
 	silent := func() { s.onNoAnswer(f) }
-	out := &answerCollector{slot: s, operation: f, hasListPermit: request.HasListPermit, handle: request.Handle}
-	out.answers = make([]southbound.Answer, max(len(request.Calls), 1))
+	out := &answerCollector{slot: s, operation: f, hasListPermit: request.HasListPermit, then: request.Then}
+	out.calls = make([]pendingCall, len(request.Calls))
+	for i, call := range request.Calls {
+		out.calls[i].handle = call.Handle
+	}
 	if request.awaitSentCommand != nil {
 		request.awaitSentCommand(func(answer southbound.Answer) { out.handleAnswer(0, answer) }, late, silent)
+		return
 	}
 	for i, call := range request.Calls {
 		// Register the callbacks for a late or missing answer. A node answers commands in order, so
@@ -195,7 +199,7 @@ func (s *Slot) send(f *operation, request Request) {
 		if request.HasListPermit || i == len(request.Calls)-1 {
 			call.Late, call.Silent = late, silent
 		}
-		s.options.Call(call, func(answer southbound.Answer) { out.handleAnswer(i, answer) })
+		s.options.Call(call.Call, func(answer southbound.Answer) { out.handleAnswer(i, answer) })
 	}
 }
 
@@ -204,25 +208,31 @@ type answerCollector struct {
 	slot          *Slot
 	operation     *operation
 	hasListPermit bool
-	handle        Handler
+	then          func() Next
 
 	// The driver's lock guards the following fields.
-	answers       []southbound.Answer
+	calls         []pendingCall
 	receivedCount int
 	// err is the failure that has arrived last.
 	err error
+}
+
+// pendingCall is what is kept of a call that was sent. It lacks the command, which may have megabytes.
+type pendingCall struct {
+	handle func(southbound.Answer)
+	answer southbound.Answer
 }
 
 func (e *answerCollector) handleAnswer(index int, answer southbound.Answer) {
 	s := e.slot
 	s.options.Lock.Lock()
 	defer s.options.Lock.Unlock()
-	e.answers[index] = answer
+	e.calls[index].answer = answer
 	e.receivedCount++
 	if answer.Err != nil {
 		e.err = answer.Err
 	}
-	if e.receivedCount < len(e.answers) || !s.isCurrent(e.operation) {
+	if e.receivedCount < len(e.calls) || !s.isCurrent(e.operation) {
 		return
 	}
 	if e.hasListPermit {
@@ -235,7 +245,12 @@ func (e *answerCollector) handleAnswer(index int, answer southbound.Answer) {
 		return
 	}
 	s.onAnswer()
-	s.Execute(e.handle(e.answers))
+	for _, call := range e.calls {
+		if call.handle != nil {
+			call.handle(call.answer)
+		}
+	}
+	s.Execute(e.then())
 }
 
 func (s *Slot) propose(f *operation, command *slimcppb.Command) {

@@ -79,8 +79,8 @@ func (r *rig) given(steps ...func()) {
 
 func (r *rig) request(calls int, then Next) Request {
 	return Request{
-		Calls:  make([]southbound.Call, calls),
-		Handle: func([]southbound.Answer) Next { r.note("handle"); return then },
+		Calls: make([]Call, calls),
+		Then:  func() Next { r.note("handle"); return then },
 	}
 }
 
@@ -305,7 +305,7 @@ func TestTransitions(t *testing.T) {
 			first := southbound.First{OnAnswer: func(done func(southbound.Answer), _, _ func()) {
 				answer = func() { done(southbound.Answer{}) }
 			}}
-			r.Execute(AwaitFirstCommand(first, r.request(0, Done(Links)).Handle))
+			r.Execute(AwaitFirstCommand(first, func(southbound.Answer) Next { r.note("handle"); return Done(Links) }))
 			return answer
 		}, "handle; queue links after 0s", "free"},
 	} {
@@ -403,4 +403,29 @@ func TestZeroOutcomeFailsATest(t *testing.T) {
 	}()
 	r := newRig()
 	r.given(r.asks(Next{}), r.ends(0, nil))
+}
+
+func TestEachCallOfARequestHasItsOwnHandler(t *testing.T) {
+	for name, test := range map[string]struct {
+		errOfSecond error
+		want        string
+	}{
+		"all are answered": {nil, "first got 0, third got 2, handle"},
+		"one fails":        {errOther, "queue links after 100ms"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig()
+			request := r.request(3, Done(Nothing))
+			request.Calls[0].Handle = func(answer southbound.Answer) { r.note("first got %s", answer.MessageID) }
+			request.Calls[2].Handle = func(answer southbound.Answer) { r.note("third got %s", answer.MessageID) }
+			r.given(func() { r.Execute(Send(request)) })
+
+			r.calls[2].done(southbound.Answer{MessageID: "2"})
+			r.calls[0].done(southbound.Answer{MessageID: "0"})
+			r.calls[1].done(southbound.Answer{MessageID: "1", Err: test.errOfSecond})
+			if got := strings.Join(r.did, ", "); got != test.want {
+				t.Errorf("the slot did %q, want %q", got, test.want)
+			}
+		})
+	}
 }

@@ -19,6 +19,7 @@
 //   - batch tracks which names are compared next.
 //   - resync decides why and when a node's lists of connections and routes are read.
 //   - release decides how long a route is delayed.
+//   - pins decides which routes are pinned, so that their node can still delete them.
 //   - liveness decides when a node without a session departs.
 //   - hubs decides when routes lead around a hub that has lost power, and when a hub steps back.
 //   - channels decides which unwanted routes of a channel may stay, if their node cannot delete them.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/linkstate"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/pins"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
@@ -50,10 +50,7 @@ type driverState struct {
 	linkEndedAt time.Time
 	// routesFoundMissingAt is when the node's route list last lacked routes that the node had acknowledged.
 	routesFoundMissingAt time.Time
-	pinCheck             pinCheck
-	// pinsFromSidecar has the sorted hashes of the routes that were pinned when the driver began. It is nil unless the
-	// node's sidecar has reported them.
-	pinsFromSidecar *slimcppb.RecalledPins
+	pinSession           pins.Session
 
 	// idleSinceSweep is true if the node was idle at the last sweep, and no event has concerned it since. Any
 	// repair now counts as found by the sweep.

@@ -37,7 +37,7 @@ func (l *leadership) awaitsRoute(view *fsm.View, nodeID string, link *fsm.Link, 
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.routes.lacksPin(view, link, record) {
+	if d.routes.pinsAt(view).LacksPin(link, record) {
 		// Mark the name dirty, since pins can become possible without a change of the name.
 		d.routes.batch.MarkDirty(record.Key)
 		l.routeQueue.Add(nodeID)

@@ -8,6 +8,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/pins"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
@@ -64,9 +65,12 @@ func (c routeChanges) isEmpty() bool {
 
 // routeAnswers are a node's answers to routeChanges. Each call stores its own.
 type routeAnswers struct {
-	deletions, sets, pins southbound.Answer
-	repins                []*repinAnswers
+	deletions, sets southbound.Answer
+	// pins are the results of routeChanges.pins and routesToRepin.
+	pins []pins.Result
 }
+
+func (a *routeAnswers) addPin(result pins.Result) { a.pins = append(a.pins, result) }
 
 // pinsAtNodeWithPeers returns the routes that are set with the pin's suffix while they have no plain form.
 func (c routeChanges) pinsAtNodeWithPeers() []mirror.Key {
@@ -100,12 +104,12 @@ func (d *routeDriver) shouldSendAsFullState(view *fsm.View, c routeChanges) bool
 	if !d.fullStateMayPayOff(view, len(c.deletes)+len(c.sets)) || d.setsInstalledRoute(c) || d.fullStateAndAnswerBytes(c) > resync.MemoryBudget(view) {
 		return false
 	}
-	size := commandSize(c.sets) + (len(c.pinnedSets)+len(c.routesToRepin))*pinnedBytes
+	size := commandSize(c.sets) + (len(c.pinnedSets)+len(c.routesToRepin))*pins.ExtraBytes
 	for id, installed := range d.mirror.Links() {
 		size += len(id) + keptLinkBytes
 		for name, route := range installed.Routes {
 			if size += push.RouteSize(name, id); route.IsPinned() {
-				size += pinnedBytes
+				size += pins.ExtraBytes
 			}
 		}
 	}
@@ -139,7 +143,7 @@ func (d *routeDriver) sendDeltasOrFullState(work slot.Work, c routeChanges, hand
 	d.mirror.RecordPinnedSets(c.pinnedSets)
 	if len(c.pins) == 0 && (c.asFullState || d.needsFullStateForDeadPeer(c)) {
 		view := d.l.view()
-		spares := d.spareRoutes(view, c.pinsAtNodeWithPeers(), slices.Concat(c.deletes, c.routesToRepin))
+		spares := pins.Spares(view, d.mirror, c.pinsAtNodeWithPeers(), slices.Concat(c.deletes, c.routesToRepin))
 		if !d.acquireFullStateQuota(work, min(d.fullStateAndAnswerBytes(c)+d.spareStatesBytes(c, spares), resync.MemoryBudget(view))) {
 			d.batch.MarkAllDirty() // Nothing was sent, but the batch may already count these names as done.
 			return slot.Idle()
@@ -158,13 +162,11 @@ func (d *routeDriver) sendDeltasOrFullState(work slot.Work, c routeChanges, hand
 // that its peers need.
 func (d *routeDriver) encodeStepStates(view *fsm.View, c routeChanges, spares []mirror.Key) stepStates {
 	states := stepStates{spareCount: len(spares)}
-	d.recordLikelyPins(view, c.deletes)
+	markPinned(d.mirror, d.pinsAt(view).LikelyPinned(c.deletes))
 	if len(spares) > 0 {
 		states.addSpares = d.encodeFullState(keepEveryLink, nil, spares)
 	}
-	for _, route := range c.routesToRepin {
-		d.mirror.RecordPin(route, false)
-	}
+	markPinned(d.mirror, c.routesToRepin)
 	states.change = d.encodeFullState(keepEveryLink, c.deletes, slices.Concat(c.sets, spares))
 	if len(spares) > 0 {
 		states.deleteSpares = d.encodeFullState(keepEveryLink, c.deletes, c.sets)
@@ -177,7 +179,7 @@ func keepEveryLink(string, *mirror.Link) bool { return true }
 func (d *routeDriver) sendAsDeltas(c routeChanges, handle func(*routeAnswers) slot.Next) slot.Next {
 	var calls []slot.Call
 	var answers routeAnswers
-	spares := d.spareRoutes(d.l.view(), c.pinsAtNodeWithPeers(), c.deletes)
+	spares := pins.Spares(d.l.view(), d.mirror, c.pinsAtNodeWithPeers(), c.deletes)
 	if len(c.deletes) > 0 {
 		deletion := d.routeCall(push.RoutesToDelete, c.deletes, c.refusableDeletes)
 		calls = append(calls, slot.Call{Call: deletion, Handle: slot.StoreIn(&answers.deletions)})
@@ -185,10 +187,8 @@ func (d *routeDriver) sendAsDeltas(c routeChanges, handle func(*routeAnswers) sl
 	if len(c.sets) > 0 {
 		calls = append(calls, slot.Call{Call: d.routeCall(push.RoutesToSet, c.sets, nil), Handle: slot.StoreIn(&answers.sets)})
 	}
-	if len(c.pins) > 0 {
-		calls = append(calls, d.pinCalls(c.pins, slot.StoreIn(&answers.pins))...)
-	}
-	calls = append(calls, d.repinCalls(c.routesToRepin, &answers)...)
+	calls = append(calls, pinCalls(d.mirror, c.pins, answers.addPin)...)
+	calls = append(calls, repinCalls(d.mirror, c.routesToRepin, answers.addPin)...)
 	sent := time.Now()
 	return d.sendRequest(slot.Request{Calls: d.withSpareDeltas(calls, spares), RoutesToSet: c.sets, Then: func() slot.Next {
 		if time.Since(sent) >= deadPeerWait {

@@ -10,6 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/pins"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
@@ -149,7 +150,7 @@ func (r *routeRun) finish() routeOutcome {
 		node: r.takeNodeRoute(), mirrored: r.hasRoute(), route: route, hasLink: hasLink, isLinkListed: hasLink && link.Number != 0,
 		isDeletionUnproven: isUnproven, isWithdrawalUnheard: r.isWithdrawalUnheard,
 		doubtsDeletion: r.d.routes.mustVerifyDeletion(r.key.Name, route) || route.IsInherited(),
-		expectsRefusal: r.d.routes.mayRefuseDeletion(r.key),
+		expectsRefusal: r.d.routes.pinsAt(r.leadership.view()).MayRefuseDeletion(r.key),
 	}
 	r.d.stop(ErrSessionOver)
 	return outcome
@@ -266,10 +267,11 @@ func (r *routeRun) withdraw() {
 
 // guessPinned decides the likely text of the route, if an earlier driver has set it.
 func (r *routeRun) guessPinned(isPinned bool) {
-	r.d.pinsFromSidecar = &slimcppb.RecalledPins{}
+	recalled := &slimcppb.RecalledPins{}
 	if isPinned {
-		r.d.pinsFromSidecar.Routes = []uint64{brief.Hash(0, r.key.Name.Encoded(), r.key.LinkID)}
+		recalled.Routes = []uint64{brief.Hash(0, r.key.Name.Encoded(), r.key.LinkID)}
 	}
+	r.d.pinSession.OnRecall(&slimcppb.Recall{Pins: recalled})
 }
 
 func (r *routeRun) sendFullState(c routeChanges, isLikelyPinned bool) {
@@ -295,7 +297,7 @@ func routeCommands() []routeEvent {
 	isMissing := func(r *routeRun) bool { return !r.hasRoute() }
 	mayDelete := func(r *routeRun) bool { return r.hasRoute() && !r.route().IsUndeletable() }
 	mayPin := func(r *routeRun) bool { return mayDelete(r) && !r.route().IsPinned() }
-	isTextUnknown := func(r *routeRun) bool { return isPinStateUnknown(r.leadership.view(), r.key.Name, r.route()) }
+	isTextUnknown := func(r *routeRun) bool { return pins.IsTextUnknown(r.leadership.view(), r.key.Name, r.route()) }
 	return []routeEvent{
 		{"set", isMissing, func(r *routeRun) { r.send(routeChanges{sets: r.keys()}) }},
 		{"set and pin", isMissing, func(r *routeRun) { r.send(routeChanges{sets: r.keys(), pins: r.keys()}) }},

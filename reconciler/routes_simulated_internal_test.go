@@ -217,9 +217,9 @@ func (r *routeRig) takeNodeRoute() nodeRoute {
 	}
 	for _, ack := range r.node.command(empty).GetRoutesStatus() {
 		switch ack.GetRoute().GetName().GetStrName().GetStrComponent_2() {
-		case timerName.C2 + plainText:
+		case timerName.C2:
 			found.plain = true
-		case timerName.C2 + pinnedText:
+		case timerName.C2 + fsm.PinSuffix:
 			found.pinned = true
 		default:
 			found.interim = true

@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/pins"
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -34,9 +35,8 @@ type compareContext struct {
 	forwarding fsm.ForwardingLinks
 	stagger    release.Stagger
 	waits      release.Waits
+	pins       *pins.Node
 	hasPeers   bool
-	// siblingEpoch is the log index at which the newest session of a sibling began, or 0.
-	siblingEpoch uint64
 	// hasOtherGateways is true if the group has another gateway, to or from which names may move, and
 	// groups are currently moving their routes one after the other.
 	hasOtherGateways bool
@@ -54,11 +54,10 @@ func (c *compareContext) link(id string) (_ *fsm.Link, known bool) {
 }
 
 func (d *routeDriver) newCompareContext(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) compareContext {
-	with := compareContext{view: view, node: node, forwarding: forwarding, stagger: d.l.moveClock.Stagger()}
+	with := compareContext{view: view, node: node, forwarding: forwarding, stagger: d.l.moveClock.Stagger(), pins: d.pinsAt(view)}
 	with.waits = d.releaseState().Waits(view, forwarding, d.l.releases.Plan(d.group), with.stagger)
 	if group, ok := view.Group(d.group); ok && group.Present > 1 {
 		with.hasPeers, with.hasOtherGateways = true, with.stagger.Active && view.HasOtherGateway(node)
-		with.siblingEpoch = d.newestSiblingEpoch(view)
 	}
 	return with
 }
@@ -93,7 +92,7 @@ func (d *routeDriver) fillStep(with *compareContext, limits stepLimits) (next ro
 		}
 		before := next
 		d.compareName(with, d.batch.WithCurrentState(with.view, name), &next)
-		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):]) + pinCommandBytes(next.pins[len(before.pins):])
+		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):]) + pins.CommandBytes(next.pins[len(before.pins):]...)
 		full := size > limits.bytes || max(len(next.deletes), len(next.sets), 3*len(next.pins), len(next.deleteAfterSet)) > limits.routes || next.interruptedRouteCount > limits.interruptedRoutes
 		if full && !before.isEmpty() {
 			// Leave this name for the next step, but keep the rechecks that comparing it has produced:
@@ -161,13 +160,13 @@ func (d *routeDriver) compareName(with *compareContext, name desired.Name, next 
 			}
 		}
 	}
-	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], d.mayRefuseDeletion) {
+	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], with.pins.MayRefuseDeletion) {
 		next.sets, next.namesToRetry = next.sets[:firstSet], append(next.namesToRetry, name)
 	}
 	if !setting {
-		d.addRenewals(with, name, wanted, next)
+		next.addRenewals(with.pins, name, wanted)
 	}
-	d.addPins(with.view, name, wanted, firstSet, next)
+	next.addPins(with.pins, name, wanted, firstSet)
 }
 
 // changedSince reports whether a name was announced, changed or withdrawn after an index.

@@ -69,8 +69,8 @@ func (d *routeDriver) routesMatchByChecksum(view *fsm.View, node *fsm.Node, forw
 	if !ok {
 		return false, false
 	}
-	siblingEpoch := d.newestSiblingEpoch(view)
-	if d.hasPinToRenew(view, siblingEpoch) {
+	nodePins := d.pinsAt(view)
+	if nodePins.HasPinToRenew() {
 		return false, false
 	}
 	balance := map[string]uint64{} // the desired minus the installed checksum, by link id
@@ -78,7 +78,7 @@ func (d *routeDriver) routesMatchByChecksum(view *fsm.View, node *fsm.Node, forw
 		for _, link := range forwarding.Links(class.newestRecord) {
 			unconfirmed = unconfirmed || view.RouteRevision(link, node.ID, class.newestRecord) > node.Acked
 			balance[link.ID] += class.checksum
-			needsOtherText := func(record *fsm.NameRecord) bool { return d.needsOtherText(view, link, record, siblingEpoch) }
+			needsOtherText := func(record *fsm.NameRecord) bool { return nodePins.NeedsOtherText(link, record) }
 			if slices.ContainsFunc(class.multiAnnouncerNames, needsOtherText) {
 				return false, false
 			}

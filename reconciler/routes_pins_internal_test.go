@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/pins"
 )
 
 // installPinned adds a pinned route of timerName to the mirror.
@@ -28,7 +29,7 @@ func TestOnlyARouteThatIsSureToStayReplacesASpareRoute(t *testing.T) {
 	withSource(t, func(t *testing.T, d *driver, view *fsm.View, link *fsm.Link) {
 		installed := installPinned(d, link)
 		want := func(count int, when string, removed ...mirror.Key) {
-			if spares := d.routes.spareRoutes(view, []mirror.Key{otherInstance(installed)}, removed); len(spares) != count {
+			if spares := pins.Spares(view, d.mirror, []mirror.Key{otherInstance(installed)}, removed); len(spares) != count {
 				t.Errorf("if the other route %s, the spare routes are %v", when, spares)
 			}
 		}
@@ -54,11 +55,9 @@ func TestRenewalCountsAsAnInterruptionAndDeletesItsRouteOnce(t *testing.T) {
 		log.register(time.Now(), d.group, "late")
 		log.announce(time.Now(), log.register(time.Now(), link.DestGroup, "member"))
 		view := log.store.View()
-		node, _ := view.Node(d.id)
-		with := d.routes.newCompareContext(view, node, view.ForwardingLinks(d.id))
 		var next routeStep
 		for range 2 { // The second time, the step has the deletion already, as for a name that the node must give up.
-			d.routes.addRenewals(&with, desired.LookUp(view, timerName.Key()), []*fsm.Link{link}, &next)
+			next.addRenewals(d.routes.pinsAt(view), desired.LookUp(view, timerName.Key()), []*fsm.Link{link})
 		}
 		if len(next.deletes) != 1 || next.interruptedRouteCount != 1 {
 			t.Errorf("the step deletes %v, and counts %d interruptions", next.deletes, next.interruptedRouteCount)

@@ -22,6 +22,7 @@
 //   - pins decides which routes are pinned, so that their node can still delete them.
 //   - liveness decides when a node without a session departs.
 //   - hubs decides when routes lead around a hub that has lost power, and when a hub steps back.
+//   - undeletable decides when a route that its node cannot delete costs a new link.
 //   - channels decides which unwanted routes of a channel may stay, if their node cannot delete them.
 //   - linger decides when the routes of a withdrawn name are deleted.
 //   - siblings finds wrong routes between the nodes of a group.

@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
+	"github.com/slim-cp/slim-cp/reconciler/internal/undeletable"
 )
 
 // Planning returns a command and its effects: the timers and proposals that the plan needs beside that
@@ -123,7 +124,7 @@ func (d *routeDriver) applyEffects(view *fsm.View, a routeEffects) {
 		d.l.recordAllNodesRead(view)
 	}
 	d.l.scheduleRechecks(d.id, a.rechecks)
-	d.watchServices(d.l.harmlessRouteWatch, view, a.harmlessRouteNames)
+	d.l.watchServices(d.l.harmlessRouteWatch, d.id, view, a.harmlessRouteNames)
 	d.recordLingering(a.lingeringNames)
 	d.replaceLinksOfUndeletable(view, a.undeletable)
 	if a.requeueAfter > 0 {
@@ -149,7 +150,7 @@ func (l *leadership) scheduleRechecks(nodeID string, r routeRechecks) {
 		l.scheduleRouteRecheck(nodeID, time.Until(r.dueAt))
 	}
 	for _, other := range r.nodesToRecheck {
-		l.scheduleRouteRecheck(other, undeletableInterval)
+		l.scheduleRouteRecheck(other, undeletable.ReplaceInterval)
 	}
 	if r.unreadNodeCount > 0 {
 		l.lateSites.recheckWhenRead(nodeID, r.unreadNodeCount)

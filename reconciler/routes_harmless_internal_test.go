@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/undeletable"
 )
 
 func TestOnlyChangesOfTheirServicesHaveHarmlessRoutesReviewed(t *testing.T) {
@@ -33,7 +34,7 @@ func TestOnlyChangesOfTheirServicesHaveHarmlessRoutesReviewed(t *testing.T) {
 			defer l.routeQueue.ShutDown()
 			defer l.timers.ShutDown()
 			services := map[string]bool{}
-			for i := range 2 * maxHarmlessRoutes { // A hub has these over many links.
+			for i := range 2 * undeletable.MaxHarmlessRoutes { // A hub has these over many links.
 				services[fmt.Sprint("o/n/s", i)] = true
 			}
 			l.harmlessRouteWatch.servicesByNode["hub/n"] = services
@@ -62,7 +63,7 @@ func TestServiceWatchMissesNoChangeThatCameAfterItsView(t *testing.T) {
 	for ahead, want := range []int{0, 1} {
 		withIdleLeadership(t, func(t *testing.T, l *leadership, d *driver) {
 			l.routingChangeIndex.Store(l.view().Index() + uint64(ahead))
-			d.routes.watchServices(l.unprovenDeletionWatch, l.view(), []fsm.NameKey{timerName.Key()})
+			l.watchServices(l.unprovenDeletionWatch, d.id, l.view(), []fsm.NameKey{timerName.Key()})
 			if wait(2 * serviceWatchDelay); l.timers.Len() != want {
 				t.Errorf("%d reviews after %d later changes, want %d", l.timers.Len(), ahead, want)
 			}
@@ -73,7 +74,7 @@ func TestServiceWatchMissesNoChangeThatCameAfterItsView(t *testing.T) {
 func TestServiceWatchKeepsTheServicesOfEarlierSteps(t *testing.T) {
 	withIdleLeadership(t, func(t *testing.T, l *leadership, d *driver) {
 		for _, name := range []fsm.Name{timerName, {C0: "other"}} {
-			d.routes.watchServices(l.harmlessRouteWatch, l.view(), []fsm.NameKey{name.Key()})
+			l.watchServices(l.harmlessRouteWatch, d.id, l.view(), []fsm.NameKey{name.Key()})
 		}
 		l.followServices(l.view(), fsm.Changes{Services: []fsm.Name{timerName}})
 		if wait(2 * serviceWatchDelay); l.timers.Len() != 1 {
@@ -85,7 +86,7 @@ func TestServiceWatchKeepsTheServicesOfEarlierSteps(t *testing.T) {
 func TestServiceWatchKeepsNothingOfANodeThatIsGone(t *testing.T) {
 	withIdleLeadership(t, func(t *testing.T, l *leadership, d *driver) {
 		d.id = "a/gone"
-		d.routes.watchServices(l.unprovenDeletionWatch, l.view(), []fsm.NameKey{timerName.Key()})
+		l.watchServices(l.unprovenDeletionWatch, d.id, l.view(), []fsm.NameKey{timerName.Key()})
 		l.followServices(l.view(), fsm.Changes{Services: []fsm.Name{{C0: "other"}}})
 		if len(l.unprovenDeletionWatch.servicesByNode) > 0 {
 			t.Errorf("it still watches %v", l.unprovenDeletionWatch.servicesByNode)

@@ -12,6 +12,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/linger"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/undeletable"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/note"
 	"github.com/slim-cp/slim-cp/southbound/push"
@@ -70,7 +71,7 @@ func (d *routeDriver) keepsLingeringRoute(with *compareContext, name fsm.NameKey
 		}
 		next.letSidecarRefuseDeletion(route, withdrawal.Revision)
 		return false
-	case misleadsMessages(with, route):
+	case undeletable.Misleads(with.view, with.forwarding, route):
 		return false
 	}
 	next.lingeringNames = append(next.lingeringNames, lingeringName{name, withdrawal.Revision})

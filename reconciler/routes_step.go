@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/pins"
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
+	"github.com/slim-cp/slim-cp/reconciler/internal/undeletable"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
@@ -227,7 +228,7 @@ func (d *routeDriver) addUnwantedDeletions(with *compareContext, name desired.Na
 		next.hasUnwantedRoute = true
 		switch {
 		case restoring.Left > 0: // after a restore, the state may have yet to learn of the name
-			next.recordUnwantedRoute(key, misleadsMessages(with, key))
+			next.recordUnwantedRoute(key, undeletable.Misleads(with.view, with.forwarding, key))
 			next.delayRoute(restoring)
 		case route.IsUndeletable():
 			stays := undeletableRoute{link, name.Key, d.l.harmOfRoute(with, key, &next.rechecks)}

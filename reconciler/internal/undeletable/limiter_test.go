@@ -1,4 +1,4 @@
-package reconciler
+package undeletable
 
 import (
 	"testing"
@@ -38,12 +38,12 @@ func TestUndeletableRoutesReplaceALinkSeldom(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				log := newReplaceLimiter()
+				log := NewReplaceLimiter()
 				for i, ask := range asks {
 					if ask.after > 0 {
-						wait(ask.after)
+						<-time.After(ask.after)
 					}
-					if got := log.reserve(ask.link); got != ask.want {
+					if got := log.Reserve(ask.link); got != ask.want {
 						t.Errorf("question %d: wait %v, want %v", i+1, got, ask.want)
 					}
 				}

@@ -91,9 +91,9 @@ func (w *serviceWatch) popDue(view *fsm.View, changes fsm.Changes) (due []timer)
 	return due
 }
 
-// watchServices watches the services of names for this node, so that the watch's timer fires when one
+// watchServices watches the services of names for a node, so that the watch's timer fires when one
 // of them changes after view.
-func (d *routeDriver) watchServices(watch *serviceWatch, view *fsm.View, names []fsm.NameKey) {
+func (l *leadership) watchServices(watch *serviceWatch, nodeID string, view *fsm.View, names []fsm.NameKey) {
 	if len(names) == 0 {
 		return
 	}
@@ -101,10 +101,10 @@ func (d *routeDriver) watchServices(watch *serviceWatch, view *fsm.View, names [
 	for i, name := range names {
 		services[i] = fsm.ServiceOf(name.Name())
 	}
-	watch.add(d.id, services...)
-	if d.l.routingChangeIndex.Load() > view.Index() { // A service may have changed before its watch began.
-		watch.remove(d.id, services...)
-		d.setTimer(watch.timerToFire, serviceWatchDelay)
+	watch.add(nodeID, services...)
+	if l.routingChangeIndex.Load() > view.Index() { // A service may have changed before its watch began.
+		watch.remove(nodeID, services...)
+		l.timers.AddAfter(timerKey(watch.timerToFire, nodeID), serviceWatchDelay)
 	}
 }
 

@@ -28,14 +28,15 @@ type Node struct {
 	Mirror    *mirror.Mirror
 	Session   *Session
 
-	// SiblingEpoch is the result of NewestSiblingEpoch.
-	SiblingEpoch uint64
 	// AckedIndexAtStart is the log index up to which the node had confirmed its routes when its driver began.
 	AckedIndexAtStart uint64
 	// NoDeadPeerAtIndex is a log index at which the node is known to have had no dead peer, or 0.
 	NoDeadPeerAtIndex uint64
 	// HasLostRoutes is true if a route list of the node has lacked routes that it had acknowledged.
 	HasLostRoutes bool
+
+	// cachedSiblingEpoch is nil until siblingEpoch has been called.
+	cachedSiblingEpoch *uint64
 }
 
 // Method is the way in which a step pins the routes of a name. commands.go explains each.

@@ -25,7 +25,7 @@ func (n *Node) ToRenew(record *fsm.NameRecord, wanted []*fsm.Link, deletes []mir
 
 // HasPinToRenew reports whether one of the routes that are known to be pinned needs a renewal.
 func (n *Node) HasPinToRenew() bool {
-	if n.SiblingEpoch == 0 {
+	if n.siblingEpoch() == 0 {
 		return false
 	}
 	for route := range n.Mirror.PinnedRoutes() {
@@ -47,12 +47,13 @@ func (n *Node) HasPinToRenew() bool {
 //     It was told only one subscription of the name. If that was the application's, the sibling has just
 //     dropped its route to this node, and only a new route restores it.
 func (n *Node) needsRenewal(linkID string, record *fsm.NameRecord) bool {
-	if n.SiblingEpoch == 0 || !mayHaveHadSeveralAnnouncers(record) || n.announces(record) {
+	epoch := n.siblingEpoch()
+	if epoch == 0 || !mayHaveHadSeveralAnnouncers(record) || n.announces(record) {
 		return false
 	}
 	key := mirror.Key{LinkID: linkID, Name: record.Key}
-	isOlder := record.Announcers[0].First.Index < n.SiblingEpoch || n.Session.olderThanSibling[key]
-	siblingCameMeanwhile := isOlder && n.SiblingEpoch < record.Revision
+	isOlder := record.Announcers[0].First.Index < epoch || n.Session.olderThanSibling[key]
+	siblingCameMeanwhile := isOlder && epoch < record.Revision
 	if len(record.Announcers) > 1 && !siblingCameMeanwhile {
 		return false
 	}
@@ -60,26 +61,31 @@ func (n *Node) needsRenewal(linkID string, record *fsm.NameRecord) bool {
 	return installed && (route.IsPinned() || IsTextUnknown(n.View, key.Name, route) && n.IsLikelyPinned(key))
 }
 
-// NewestSiblingEpoch returns the log index at which the newest session of a node's siblings began, or 0.
-func NewestSiblingEpoch(view *fsm.View, nodeID, group string) (epoch uint64) {
-	for id := range view.ConnectedMembers(group) {
-		if id != nodeID {
-			sibling, _ := view.Node(id)
-			session, _ := sibling.CommandSession()
-			epoch = max(epoch, session.Epoch)
+// siblingEpoch returns the log index at which the newest session of the node's siblings began, or 0. It
+// visits the siblings only once, since a scan asks for each route.
+func (n *Node) siblingEpoch() uint64 {
+	if n.cachedSiblingEpoch == nil {
+		var newest uint64
+		for id := range n.View.ConnectedMembers(n.Group) {
+			sibling, _ := n.View.Node(id)
+			if session, _ := sibling.CommandSession(); id != n.ID {
+				newest = max(newest, session.Epoch)
+			}
 		}
+		n.cachedSiblingEpoch = &newest
 	}
-	return epoch
+	return *n.cachedSiblingEpoch
 }
 
-// OnSiblingEpoch notes which routes are pinned, if a sibling's session has begun since the last call. The
+// OnBatch notes which of the node's routes are pinned, if a sibling's session has begun since the last call. The
 // state does not show their age once all of a channel's members from that time have left.
-func (s *Session) OnSiblingEpoch(epoch uint64, m *mirror.Mirror) {
+func (s *Session) OnBatch(n *Node) {
+	epoch := n.siblingEpoch()
 	if epoch <= s.siblingEpoch {
 		return
 	}
 	s.siblingEpoch, s.olderThanSibling = epoch, map[mirror.Key]bool{}
-	for route := range m.PinnedRoutes() {
+	for route := range n.Mirror.PinnedRoutes() {
 		s.olderThanSibling[route] = true
 	}
 }

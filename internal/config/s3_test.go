@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -53,6 +54,18 @@ func TestAnEndpointMustNotNameItsBucket(t *testing.T) {
 	} {
 		if err := settings.CheckEndpoint("backups"); (err == nil) != isSound {
 			t.Errorf("%s with the addressing %q: %v", settings.Endpoint, settings.Addressing, err)
+		}
+	}
+}
+
+func TestKMSKeyID(t *testing.T) {
+	const section = "{s3: {url: 's3://backups', platform_identity: true, server_side_encryption: 'aws:kms', kms_key_id: %q}}"
+	for id, valid := range map[string]bool{
+		"alias/backups": true, strings.Repeat("a", 2048): true,
+		"": false, "two words": false, strings.Repeat("a", 2049): false,
+	} {
+		if _, err := parseSnapshots(fmt.Sprintf(section, id)); (err == nil) != valid {
+			t.Errorf("%.20q of %d bytes: %v", id, len(id), err)
 		}
 	}
 }

@@ -4,11 +4,19 @@ import (
 	"net"
 )
 
+func (a *Admin) keys() table {
+	return table{{
+		name: "enabled", decode: boolean(&a.Enabled), startOnly: &a.Enabled,
+		byDefault: "`true`", meaning: "serve the [admin listener](operate.md#admin-listener)",
+	}, {
+		name: "endpoint", decode: endpoint(&a.Endpoint), startOnly: &a.Endpoint,
+		byDefault: "port 50054 of the northbound's address if that is in 127.0.0.0/8, else of 127.0.0.1",
+		meaning:   "`HOST:PORT` or `unix:///PATH`",
+	}}
+}
+
 func (a *Admin) decode(v value) {
-	found := v.decodeMap(fields{
-		"enabled":  boolean(&a.Enabled),
-		"endpoint": endpoint(&a.Endpoint),
-	})
+	found := v.decodeMap(a.keys().fields())
 	a.Named = found.has("endpoint")
 }
 

@@ -16,16 +16,25 @@ import (
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
+// keys returns the keys of all types of authentication, for the manual.
+func (a *Auth) keys() table {
+	typeKey := table{{
+		name: "type", decode: ignore,
+		byDefault: "`none`",
+		meaning:   "how callers [prove who they are](security.md#authentication): `none`, `basic`, `jwt`, `oidc` or `spire`",
+	}}
+	return slices.Concat(typeKey, a.basicKeys(new(singleUser)), a.JWT.keys(), a.OIDC.keys(), a.SPIRE.keys(), a.policyKey())
+}
+
 // decode decodes the auth section of a listener.
 func (a *Auth) decode(v value) {
-	var user string
-	var passwords []Secret
+	var user singleUser
 	kind, found := v.decodeVariant(map[string]fields{
 		"none":  {},
-		"basic": {"username": validStr(&user, validUserName, acceptedUserName), "password": passwordList(&passwords), "users": optional(users(&a.Users))},
-		"jwt":   jwtFields(a),
-		"oidc":  oidcFields(a),
-		"spire": spireFields(&a.SPIRE),
+		"basic": a.basicKeys(&user).fields(),
+		"jwt":   slices.Concat(a.JWT.keys(), a.policyKey()).fields(),
+		"oidc":  slices.Concat(a.OIDC.keys(), a.policyKey(), ignoredOIDCKeys()).fields(),
+		"spire": a.SPIRE.keys().fields(),
 	})
 	if kind == "" {
 		return
@@ -33,7 +42,7 @@ func (a *Auth) decode(v value) {
 	a.Type = AuthType(kind)
 	switch a.Type {
 	case AuthBasic:
-		found.addUser(a, user, passwords)
+		found.addUser(a, user.name, user.passwords)
 	case AuthJWT:
 		if !found.has("duration") {
 			a.JWT.Duration = time.Hour
@@ -57,16 +66,29 @@ func (a *Auth) decode(v value) {
 	}
 }
 
-func jwtFields(a *Auth) fields {
-	return fields{
-		"claims":   optional(a.JWT.decodeClaims),
-		"duration": duration(&a.JWT.Duration),
-		"key":      a.JWT.Key.decode,
-		"policy":   optional(a.Policy.decode),
-		"ca_file":  optional(filePath(&a.JWT.CAFile, acceptedFile)),
-
-		"subject_binding": optional(choice(&a.JWT.SubjectBinding, map[string]SubjectBinding{"off": BindingOff, "warn": BindingWarn, "enforce": BindingEnforce})),
-	}
+func (j *JWT) keys() table {
+	bindings := map[string]SubjectBinding{"off": BindingOff, "warn": BindingWarn, "enforce": BindingEnforce}
+	return table{{
+		name: "claims", decode: optional(j.decodeClaims),
+		byDefault: "none",
+		meaning: "with `jwt`: what a token must say: `issuer` (or `iss`), `subject` (or `sub`), " +
+			"and one of the list `audience` (or `audiences`, `aud`)",
+	}, {
+		name: "key", decode: j.Key.decode,
+		byDefault: "required with `jwt`",
+		meaning: "what verifies tokens: `{type: decoding, algorithm: ES256, format: pem, key: {file: FILE}}`, " +
+			"the same with `key: {data: TEXT}`, or `{type: autoresolve}` for the keys that the issuer publishes",
+	}, {
+		name: "subject_binding", decode: optional(choice(&j.SubjectBinding, bindings)),
+		byDefault: "no check",
+		meaning: "with `jwt` and `format: jwks`: `enforce` refuses a token whose subject is not the `kid` or the did:key " +
+			"of the key that signed it; `warn` logs it",
+	}, {
+		name: "ca_file", decode: optional(filePath(&j.CAFile, acceptedFile)),
+		byDefault: "the system's CAs", meaning: "with `oidc` or `autoresolve`: a PEM file of the CAs that vouch for the issuer",
+	}, {
+		name: "duration", decode: duration(&j.Duration),
+	}}
 }
 
 // warnAboutJWT warns about JWT settings that have no effect, and about a missing audience.
@@ -132,21 +154,32 @@ func (k *JWTKey) decode(v value) {
 	}
 }
 
-func oidcFields(a *Auth) fields {
-	table := fields{
-		"issuer_url":      validStr(&a.OIDC.IssuerURL, validIssuer, acceptedIssuer),
-		"audience":        nonEmptyStr(&a.OIDC.Audience, "a string"),
-		"ca_file":         optional(filePath(&a.OIDC.CAFile, acceptedFile)),
-		"jwks_ttl":        duration(&a.OIDC.JWKSTTL),
-		"claim_cache_ttl": optional(duration(&a.OIDC.ClaimCacheTTL)),
-		"policy":          optional(a.Policy.decode),
-	}
-	for _, clientKey := range []string{
+func (o *OIDC) keys() table {
+	return table{{
+		name: "issuer_url", decode: validStr(&o.IssuerURL, validIssuer, acceptedIssuer),
+		byDefault: "required with `oidc`", meaning: "the URL of the provider",
+	}, {
+		name: "audience", decode: nonEmptyStr(&o.Audience, "a string"),
+		byDefault: "required with `oidc`", meaning: "the audience that a token must name",
+	}, {
+		name: "jwks_ttl", decode: duration(&o.JWKSTTL),
+		byDefault: "`1h`", meaning: "with `oidc`: how long the provider's keys are used before they are fetched again",
+	}, {
+		// JWT.keys has the text of this key.
+		name: "ca_file", decode: optional(filePath(&o.CAFile, acceptedFile)),
+	}, {
+		name: "claim_cache_ttl", decode: optional(duration(&o.ClaimCacheTTL)),
+	}}
+}
+
+// ignoredOIDCKeys returns the keys that only a client of the provider needs.
+func ignoredOIDCKeys() (keys table) {
+	for _, name := range []string{
 		"client_id", "client_secret", "refresh_token", "refresh_token_file", "access_token_file", "scope", "timeout",
 	} {
-		table[clientKey] = ignore
+		keys = append(keys, row{name: name, decode: ignore})
 	}
-	return table
+	return keys
 }
 
 const acceptedIssuer = "a URL like https://HOST/PATH; http only for a loopback address"
@@ -178,6 +211,14 @@ func (o object) checkIssuer(j JWT) {
 	}
 }
 
+// policyKey returns the key that the types jwt and oidc share.
+func (a *Auth) policyKey() table {
+	return table{{
+		name: "policy", decode: optional(a.Policy.decode),
+		byDefault: "none", meaning: "`rego`, `rego_file` or `cel`. Not supported: a replica whose file has it does not start",
+	}}
+}
+
 func (p *Policy) decode(v value) {
 	found := v.decodeMap(fields{
 		"rego":      nonEmptyStr(&p.Rego, "the text of a policy"),
@@ -189,13 +230,20 @@ func (p *Policy) decode(v value) {
 	}
 }
 
-func spireFields(s *SPIRE) fields {
-	return fields{
-		"socket_path":      optional(socketPath(&s.SocketPath)),
-		"target_spiffe_id": optional(nonEmptyStr(&s.TargetSPIFFEID, "a SPIFFE id")),
-		"jwt_audiences":    strList(&s.JWTAudiences),
-		"trust_domains":    strList(&s.TrustDomains),
-	}
+// keys returns the keys of the type spire. Sources of certificates have them too, but the texts are those of auth.
+func (s *SPIRE) keys() table {
+	return table{{
+		name: "socket_path", decode: optional(socketPath(&s.SocketPath)),
+		byDefault: "that of `SPIFFE_ENDPOINT_SOCKET`", meaning: "with `spire`: the agent's socket",
+	}, {
+		name: "jwt_audiences", decode: strList(&s.JWTAudiences),
+		byDefault: "`[slim]`", meaning: "with `spire`: the audiences that are accepted",
+	}, {
+		name: "trust_domains", decode: strList(&s.TrustDomains),
+		byDefault: "the replica's own", meaning: "with `spire`: the trust domains that are accepted",
+	}, {
+		name: "target_spiffe_id", decode: optional(nonEmptyStr(&s.TargetSPIFFEID, "a SPIFFE id")),
+	}}
 }
 
 // socketPath decodes the address of a SPIRE agent's socket.
@@ -227,12 +275,21 @@ func (o object) applySPIREDefaults(s *SPIRE) {
 	o.warn(fmt.Sprintf("no socket_path: the SPIRE agent's socket is that of %s, which %s", agentSocketEnv, socket))
 }
 
+// spireKeys returns the keys of the type spire, which are each replica's own. The text of
+// topology.registration_auth describes them.
+func (r *RegistrationAuth) spireKeys() table {
+	return table{
+		{name: "socket_path", decode: socketPath(&r.SocketPath), startOnly: &r.SocketPath},
+		{name: "match_node_id", decode: boolean(&r.MatchNodeID), startOnly: &r.MatchNodeID},
+	}
+}
+
 // decode decodes topology.registration_auth, which sets how nodes prove their group.
 func (r *RegistrationAuth) decode(v value) {
 	kind, found := v.decodeVariant(map[string]fields{
 		"none":          {},
 		"shared_secret": {"secrets": optional(groupSecrets(r))},
-		"spire":         {"socket_path": socketPath(&r.SocketPath), "match_node_id": boolean(&r.MatchNodeID)},
+		"spire":         r.spireKeys().fields(),
 	})
 	if kind == "" {
 		return

@@ -2,18 +2,19 @@ package config
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 )
 
-func enforcedConnection(e *EnforceNodeConnection, groups *map[string]EnforceNodeConnection) decodeFunc {
-	return func(v value) {
-		known := connectionFields(e)
-		known["groups"] = optional(groupConnections(groups))
-		v.decodeMap(known)
-	}
+// connectionKeys returns the keys of enforce_node_connection.
+func (c *Config) connectionKeys() table {
+	return slices.Concat(c.EnforceNodeConnection.keys(), table{{
+		name: "groups", decode: optional(groupConnections(&c.GroupConnections)),
+		byDefault: "none", meaning: "`{GROUP: {…}}` with the four keys above, for [the links of one group](#settings-of-links)",
+	}})
 }
 
 // groupConnections decodes the connection settings of individual groups. An unknown key is an error,
@@ -31,7 +32,7 @@ func groupConnections(to *map[string]EnforceNodeConnection) decodeFunc {
 			}
 			var e EnforceNodeConnection
 			before := len(v.problems)
-			found := item.decodeStrictMap(connectionFields(&e))
+			found := item.decodeStrictMap(e.keys().fields())
 			switch {
 			case len(v.problems) > before:
 			case found.hasValue("test_dials") && !e.NoTestDials:
@@ -45,32 +46,50 @@ func groupConnections(to *map[string]EnforceNodeConnection) decodeFunc {
 	}
 }
 
-func connectionFields(e *EnforceNodeConnection) fields {
-	milliseconds := func(to **uint32) decodeFunc {
-		return optional(func(v value) {
-			*to = new(uint32)
-			integer(*to, 0, math.MaxUint32)(v)
-		})
+// keys returns the keys that can be set for all groups, and for each group.
+func (e *EnforceNodeConnection) keys() table {
+	return table{{
+		name: "backoff", decode: optional(milliseconds(&e.Backoff)),
+		byDefault: "the node's own", meaning: "milliseconds between two attempts to connect, for the links of all nodes",
+	}, {
+		name: "timeout", decode: optional(milliseconds(&e.Timeout)),
+		byDefault: "the node's own; for plain links and test dials 2 s, and 8 s after a failure",
+		meaning:   "milliseconds for one attempt to connect, with its name lookup, for the links of all nodes",
+	}, {
+		name: "keepalive", decode: optional(e.decodeKeepalive),
+		byDefault: "a ping after `3s`, answered within `5s`",
+		meaning: "of the dialling end of each link: `tcp_keepalive`, `http2_keepalive`, `timeout`, " +
+			"`keep_alive_while_idle`. `off` leaves it to the node",
+	}, {
+		name: "test_dials", decode: optional(e.decodeTestDials),
+		byDefault: "`true`",
+		meaning: "a node retries a TLS link for ever and does nothing else meanwhile, " +
+			"so first check that the endpoint answers; `false` for nodes whose own file names a proxy",
+	}}
+}
+
+func milliseconds(to **uint32) decodeFunc {
+	return func(v value) {
+		*to = new(uint32)
+		integer(*to, 0, math.MaxUint32)(v)
 	}
-	return fields{
-		"backoff": milliseconds(&e.Backoff),
-		"timeout": milliseconds(&e.Timeout),
-		"keepalive": optional(func(v value) {
-			switch {
-			case v.node.Kind != yaml.ScalarNode:
-				e.Keepalive = nodeKeepalive(v)
-			case strings.EqualFold(v.node.Value, "off"), strings.EqualFold(v.node.Value, "false"): // tools rewrite off to false
-				e.NoKeepalive = true
-			default:
-				v.rejectValue("off, or a mapping with tcp_keepalive, http2_keepalive, timeout, keep_alive_while_idle", true)
-			}
-		}),
-		"test_dials": optional(func(v value) {
-			testDials := true
-			boolean(&testDials)(v)
-			e.NoTestDials = !testDials
-		}),
+}
+
+func (e *EnforceNodeConnection) decodeKeepalive(v value) {
+	switch {
+	case v.node.Kind != yaml.ScalarNode:
+		e.Keepalive = nodeKeepalive(v)
+	case strings.EqualFold(v.node.Value, "off"), strings.EqualFold(v.node.Value, "false"): // tools rewrite off to false
+		e.NoKeepalive = true
+	default:
+		v.rejectValue("off, or a mapping with tcp_keepalive, http2_keepalive, timeout, keep_alive_while_idle", true)
 	}
+}
+
+func (e *EnforceNodeConnection) decodeTestDials(v value) {
+	testDials := true
+	boolean(&testDials)(v)
+	e.NoTestDials = !testDials
 }
 
 func nodeKeepalive(v value) *NodeKeepalive {

@@ -43,6 +43,12 @@ type decoder struct {
 	misplacedKeys   []misplacedKey // checked once the whole file is decoded
 	unknownKeyCount int            // so far in the file
 
+	// sectionsByKey and ownKeys are the package's variables of the same names. Those are computed from the
+	// tables, which refer to the decoder's methods, so a method that named them would close an
+	// initialization cycle.
+	sectionsByKey func() map[string][]string
+	ownKeys       func() map[string][]ownKey
+
 	// visitKeys, if set, is called with each table of known keys. A test uses it to enumerate all keys.
 	visitKeys func(path string, known fields)
 }
@@ -250,7 +256,7 @@ func (v value) decodeVariant(kinds map[string]fields) (string, object) {
 		tag.rejectValue(accepted, true)
 		return "", head
 	}
-	table := fields{"type": ignore}
-	maps.Copy(table, known)
-	return kind, v.decodeMap(table)
+	withType := fields{"type": ignore}
+	maps.Copy(withType, known)
+	return kind, v.decodeMap(withType)
 }

@@ -25,7 +25,9 @@
 //
 // Read these files first:
 //
-//   - config.go has the types, and keys.go describes every key.
+//   - config.go has the types and their defaults.
+//   - table.go says how a key is declared: with its decoder, its text for the manual, and whether a change
+//     needs a restart.
+//   - sections.go has the table of the top level, which leads to those of the sections.
 //   - load.go reads a file, with the helpers of decode.go.
-//   - sections.go leads to the decoder of each section.
 package config

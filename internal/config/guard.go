@@ -26,15 +26,23 @@ func (g Guard) Proto() *slimcppb.Guard {
 	return &slimcppb.Guard{Trusted: g.Trusted, Report: g.Report}
 }
 
+func (g *Guard) keys() table {
+	return table{{
+		name: "trusted", decode: listOf(&g.Trusted, "a list of groups", anyName),
+		byDefault: "none",
+		meaning: "the groups whose sidecars [check what all others send them](tenants.md#the-guard). " +
+			"They need not exist yet",
+	}, {
+		name: "mode", decode: choice(&g.Report, map[string]bool{"enforce": false, "report": true}),
+		byDefault: "required", meaning: "`report`, which shows what would be refused and changes nothing, or `enforce`",
+	}}
+}
+
 // decode decodes the guard section. It rejects an empty section, since its keys may have lost their indentation.
-func (g *Guard) decode(v value) object {
-	found := v.decodeStrictMap(fields{
-		"mode":    choice(&g.Report, map[string]bool{"enforce": false, "report": true}),
-		"trusted": listOf(&g.Trusted, "a list of groups", anyName),
-	})
+func (g *Guard) decode(v value) {
+	found := v.decodeStrictMap(g.keys().fields())
 	found.require("trusted", "a list of groups, such as [hub-a, hub-b]")
 	found.require("mode", "report, enforce")
-	return found
 }
 
 // checkGuard validates the guard against the name rules. It runs after all sections are decoded, since

@@ -27,10 +27,10 @@ func (v value) indentationHint(key string, child value) string {
 		}
 		return ""
 	}
-	if section, inner, _ := strings.Cut(key, "_"); slices.Contains(sectionsByKey()[inner], section) {
+	if section, inner, _ := strings.Cut(key, "_"); slices.Contains(v.sectionsByKey()[inner], section) {
 		return "it belongs at " + section + "." + inner
 	}
-	for _, section := range sectionsByKey()[key] {
+	for _, section := range v.sectionsByKey()[key] {
 		if isMissing(section) && (v.topLevel.has(section) || isNested && section == "topology") {
 			return "it belongs at " + section + "." + key
 		}
@@ -45,8 +45,8 @@ func (v value) indentationHint(key string, child value) string {
 // sectionsByKey lists the top-level sections that have a key of each name.
 var sectionsByKey = sync.OnceValue(func() map[string][]string {
 	sections := map[string][]string{}
-	for _, row := range allKeys() {
-		parts := strings.Split(listIndex.ReplaceAllString(row.Name, ""), ".")
+	for _, described := range allKeys() {
+		parts := strings.Split(listIndex.ReplaceAllString(described.Name, ""), ".")
 		if len(parts) > 1 && !slices.Contains(sections[parts[1]], parts[0]) {
 			sections[parts[1]] = append(sections[parts[1]], parts[0])
 		}

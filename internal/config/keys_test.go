@@ -43,12 +43,12 @@ func TestEveryKeyIsDescribed(t *testing.T) {
 	decoded := decodedKeys()
 	for _, path := range decoded {
 		if _, err := Explain(path); err != nil {
-			t.Errorf("describe %s in keys.go, then run \"make docs\"", path)
+			t.Errorf("give the row of %s a meaning, then run \"make docs\"", path)
 		}
 	}
 	for _, name := range slices.Concat(KeyNames(), ignoredKeys()) {
 		if !slices.Contains(decoded, listenerKeyPaths(name)[0]) {
-			t.Errorf("keys.go describes %s, which is no key", name)
+			t.Errorf("the manual describes %s, which is no key", name)
 		}
 	}
 	for _, ignored := range ignoredKeys() {
@@ -78,6 +78,6 @@ func TestDocsAreCurrent(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if string(text) != want {
-		t.Errorf("%s differs from keys.go: change that, then run \"make docs\"", page)
+		t.Errorf("%s differs from the tables of keys: change those, then run \"make docs\"", page)
 	}
 }

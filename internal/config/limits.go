@@ -46,23 +46,51 @@ const (
 
 func positiveInt[T int | uint32](to *T) decodeFunc { return integer(to, 1, math.MaxInt32) }
 
-func (l *Limits) decode(v value) {
-	v.decodeMap(fields{
-		"max_message_size":          mebibytes(&l.MaxMessageSize, minMessageSize, maxMessageSize),
-		"sessions_per_replica":      positiveInt(&l.SessionsPerReplica),
-		"sessions_per_host":         positiveInt(&l.SessionsPerHost),
-		"registrations_per_second":  positiveInt(&l.RegistrationsPerSecond),
-		"connection_details":        positiveInt(&l.ConnectionDetails),
-		"northbound_calls":          positiveInt(&l.NorthboundCalls),
-		"northbound_calls_per_host": positiveInt(&l.NorthboundCallsPerHost),
-		"groups":                    positiveInt(&l.Fleet.Groups),
-		"links":                     positiveInt(&l.Fleet.Links),
-		"sessions_per_group":        positiveInt(&l.Fleet.SessionsPerGroup),
+func (l *Limits) keys() table {
+	return table{{
+		name: "max_message_size", decode: mebibytes(&l.MaxMessageSize, minMessageSize, maxMessageSize),
+		startOnly: &l.MaxMessageSize,
+		byDefault: "`64`",
+		meaning: "MiB in one message on a node's control stream to a replica, from 4 to 2047. " +
+			"Applications have [another limit](applications.md#maximum-message-size)",
+	}, {
+		name: "sessions_per_replica", decode: positiveInt(&l.SessionsPerReplica), startOnly: &l.SessionsPerReplica,
+		byDefault: "`20000`", meaning: "streams of nodes on this replica. [What happens at each limit](security.md#limits)",
+	}, {
+		name: "sessions_per_host", decode: positiveInt(&l.SessionsPerHost), startOnly: &l.SessionsPerHost,
+		byDefault: "`10000`", meaning: "streams of nodes from one host on this replica",
+	}, {
+		name: "registrations_per_second", decode: positiveInt(&l.RegistrationsPerSecond), startOnly: &l.RegistrationsPerSecond,
+		byDefault: "`500`", meaning: "of one host on this replica; four times as many may come at once",
+	}, {
+		name: "connection_details", decode: positiveInt(&l.ConnectionDetails), startOnly: &l.ConnectionDetails,
+		byDefault: "`16`", meaning: "endpoints of one node",
+	}, {
+		name: "northbound_calls", decode: positiveInt(&l.NorthboundCalls), startOnly: &l.NorthboundCalls,
+		byDefault: "`4096`", meaning: "calls in flight on one northbound listener",
+	}, {
+		name: "northbound_calls_per_host", decode: positiveInt(&l.NorthboundCallsPerHost), startOnly: &l.NorthboundCallsPerHost,
+		byDefault: "`512`", meaning: "calls of one host in flight on one northbound listener",
+	}, {
+		name: "groups", decode: positiveInt(&l.Fleet.Groups),
+		byDefault: "1000", meaning: "groups with nodes; a limit of the fleet",
+	}, {
+		name: "links", decode: positiveInt(&l.Fleet.Links),
+		byDefault: "100000", meaning: "links between groups; a limit of the fleet",
+	}, {
+		name: "sessions_per_group", decode: positiveInt(&l.Fleet.SessionsPerGroup),
+		byDefault: "5000", meaning: "nodes of one group; a node counts once, until it departs; a limit of the fleet",
+	}, {
 		// The minimum is 2, since a node may reconnect before the end of its previous stream is noticed.
-		"sessions_per_node": integer(&l.Fleet.SessionsPerNode, 2, math.MaxInt32),
-		"names_per_node":    positiveInt(&l.Fleet.NamesPerNode),
-		"names_per_group":   positiveInt(&l.Fleet.NamesPerGroup),
-	})
+		name: "sessions_per_node", decode: integer(&l.Fleet.SessionsPerNode, 2, math.MaxInt32),
+		byDefault: "16", meaning: "streams with one node id; a limit of the fleet",
+	}, {
+		name: "names_per_node", decode: positiveInt(&l.Fleet.NamesPerNode),
+		byDefault: "20000", meaning: "names that one node announces; a limit of the fleet",
+	}, {
+		name: "names_per_group", decode: positiveInt(&l.Fleet.NamesPerGroup),
+		byDefault: "100000", meaning: "names that the nodes of one group announce, added up; a limit of the fleet",
+	}}
 }
 
 // mebibytes decodes a size into bytes. A number without a unit is in MiB.

@@ -16,9 +16,9 @@ import (
 // maxListeners limits the number of northbound listeners, and of southbound listeners.
 const maxListeners = 1000
 
-// listeners decodes one listener or a list of them; null keeps the default. more returns the additional
-// keys of this kind of listener.
-func listeners(to *[]Listener, more func(*Listener) fields) decodeFunc {
+// listeners decodes one listener or a list of them; null keeps the default. keysOf returns the keys of
+// this kind of listener.
+func listeners(to *[]Listener, keysOf func(*Listener) table) decodeFunc {
 	return func(v value) {
 		switch {
 		case v.isNull():
@@ -32,36 +32,76 @@ func listeners(to *[]Listener, more func(*Listener) fields) decodeFunc {
 			v.rejectValue(fmt.Sprintf("at most %d listeners", maxListeners), false)
 		case v.node.Kind == yaml.SequenceNode:
 			*to = nil
-			v.list("", func(item value) { *to = append(*to, item.listener(more)) })
+			v.list("", func(item value) { *to = append(*to, item.listener(keysOf)) })
 		case v.node.Kind == yaml.MappingNode:
-			*to = []Listener{v.listener(more)}
+			*to = []Listener{v.listener(keysOf)}
 		default:
 			v.rejectValue("a listener {endpoint: …, tls: …}, or a list of them", false)
 		}
 	}
 }
 
-func (v value) listener(more func(*Listener) fields) Listener {
+// listenerKeys returns the keys of each listener.
+func listenerKeys(all []Listener, keysOf func(*Listener) table) (keys []table) {
+	for i := range all {
+		keys = append(keys, keysOf(&all[i]))
+	}
+	return keys
+}
+
+func southboundKeys(l *Listener) table {
+	return slices.DeleteFunc(northboundKeys(l), func(key row) bool { return key.northboundOnly })
+}
+
+// northboundKeys returns all keys that a listener can have.
+func northboundKeys(l *Listener) table {
+	return table{{
+		name: "endpoint", decode: endpoint(&l.Endpoint), startOnly: &l.Endpoint,
+		byDefault: "required", meaning: "`HOST:PORT` or `unix:///PATH`, where the listener accepts connections",
+	}, {
+		name: "tls", decode: optional(l.tlsKeys().decode), below: l.tlsKeys(),
+	}, {
+		name: "auth", decode: l.Auth.decode, below: l.Auth.keys(), startOnly: &l.Auth,
+	}, {
+		name: "roles", decode: optional(roles(&l.Roles)), northboundOnly: true,
+		byDefault: "none",
+		meaning: "who has the [role](security.md#roles) `reader`, `operator` or `admin`, " +
+			"each as `{names: [NAME], claims: {CLAIM: [VALUE]}}`",
+	}, {
+		name: "allow_anonymous_admin", decode: boolean(&l.AllowAnonymousAdmin), startOnly: &l.AllowAnonymousAdmin,
+		northboundOnly: true,
+		byDefault:      "`false`", meaning: "`true`: callers who prove nothing may do everything",
+	}, {
+		name: "proxies", decode: networks(&l.Proxies), startOnly: &l.Proxies,
+		byDefault: "none",
+		meaning: "IP addresses or CIDR ranges of [load balancers](security.md#behind-a-load-balancer); " +
+			"limits per host do not apply to them",
+	}, {
+		name: "proxy_protocol", decode: boolean(&l.ProxyProtocol), startOnly: &l.ProxyProtocol,
+		byDefault: "`false`", meaning: "`true`: these proxies send the PROXY protocol, version 1 or 2",
+	}, {
+		name: "keepalive", decode: optional(l.Keepalive.keys().decode), below: l.Keepalive.keys(),
+	}, {
+		name: "max_concurrent_streams", decode: optional(integer(&l.MaxConcurrentStreams, 0, math.MaxUint32)),
+		startOnly: &l.MaxConcurrentStreams,
+		byDefault: "gRPC's", meaning: "calls on one connection",
+	}, {
+		name: "max_header_list_size", decode: optional(integer(&l.MaxHeaderListSize, 0, math.MaxUint32)),
+		startOnly: &l.MaxHeaderListSize,
+		byDefault: "gRPC's", meaning: "bytes in the headers of one call",
+	}}
+}
+
+func (v value) listener(keysOf func(*Listener) table) Listener {
 	l := Listener{
 		Key:       v.path,
 		TLS:       ServerTLS{Version: TLS13},
 		Auth:      Auth{Type: AuthNone},
 		Keepalive: defaultKeepalive(v.path),
 	}
-	var transport object
-	table := ignoredListenerFields()
-	table["endpoint"] = endpoint(&l.Endpoint)
-	table["tls"] = optional(func(v value) { transport = serverTLS(&l.TLS, v, nil) })
-	table["auth"] = l.Auth.decode
-	table["keepalive"] = optional(l.Keepalive.decode)
-	table["max_concurrent_streams"] = optional(integer(&l.MaxConcurrentStreams, 0, math.MaxUint32))
-	table["max_header_list_size"] = optional(integer(&l.MaxHeaderListSize, 0, math.MaxUint32))
-	table["proxies"] = networks(&l.Proxies)
-	table["proxy_protocol"] = boolean(&l.ProxyProtocol)
-	if more != nil {
-		maps.Copy(table, more(&l))
-	}
-	found := v.decodeMap(table)
+	known := keysOf(&l).fields()
+	maps.Copy(known, ignoredListenerFields())
+	found := v.decodeMap(known)
 	found.require("endpoint", acceptedEndpoint)
 	found.checkRoles(l)
 	if len(l.Proxies) > 0 && l.Endpoint.Network == "unix" {
@@ -70,7 +110,8 @@ func (v value) listener(more func(*Listener) fields) Listener {
 	if l.ProxyProtocol {
 		found.require("proxies", "the addresses of the proxies that send the PROXY protocol")
 	}
-	if found.isMap && !found.hasOldKeys && !transport.hasOldKeys {
+	hasOldTLSKeys := found.has("tls") && found.keys["tls"].readObject().hasOldKeys
+	if found.isMap && !found.hasOldKeys && !hasOldTLSKeys {
 		found.checkTransport(l)
 	}
 	return l
@@ -95,39 +136,61 @@ func ignoredListenerFields() fields {
 	}
 }
 
-// decode decodes a server's keepalive settings. The limits on a connection's age are validated but
+// keys returns the keys of a server's keepalive. The limits on a connection's age are validated but
 // ignored, since ending a healthy stream would cost a node its links.
-func (k *Keepalive) decode(v value) {
+func (k *Keepalive) keys() table {
 	var unused time.Duration
-	v.decodeMap(fields{
-		"time":                     duration(&k.Time),
-		"timeout":                  duration(&k.Timeout),
-		"max_connection_idle":      optional(duration(&unused)),
-		"max_connection_age":       optional(duration(&unused)),
-		"max_connection_age_grace": optional(duration(&unused)),
-	})
+	keys := table{{
+		name: "time", decode: duration(&k.Time), startOnly: &k.Time,
+		byDefault: "`20s`; southbound `10s`", meaning: "ping a peer that has been silent for this long",
+	}, {
+		name: "timeout", decode: duration(&k.Timeout), startOnly: &k.Timeout,
+		byDefault: "`10s`; southbound `5s`", meaning: "close the connection if a ping gets no answer for this long",
+	}}
+	return append(keys,
+		row{name: "max_connection_idle", decode: optional(duration(&unused))},
+		row{name: "max_connection_age", decode: optional(duration(&unused))},
+		row{name: "max_connection_age_grace", decode: optional(duration(&unused))},
+	)
 }
 
-// serverTLS decodes the TLS settings of a listener. more has the additional keys of this listener.
-func serverTLS(t *ServerTLS, v value, more fields) object {
+// tlsKeys returns the keys of a listener's section tls.
+func (l *Listener) tlsKeys() table {
+	return slices.Concat(l.TLS.keys(), table{{
+		name: "insecure", decode: boolean(&l.TLS.Insecure), startOnly: &l.TLS.Insecure,
+		byDefault: "`false`", meaning: "`true`: plaintext",
+	}})
+}
+
+// keys returns the keys of the section tls that the listeners and the cluster port share.
+func (t *ServerTLS) keys() table {
+	keys := table{{
+		name: "source", decode: t.Source.decode, startOnly: &t.Source,
+		byDefault: "required, or `insecure: true`",
+		meaning: "`{type: file, cert: FILE, key: FILE}`, `{type: pem, cert: TEXT, key: TEXT}` or " +
+			"[`{type: spire, socket_path: PATH}`](security.md#spire); `target_spiffe_id` chooses among several identities",
+	}, {
+		name: "client_ca", decode: t.ClientCA.decode, startOnly: &t.ClientCA,
+		byDefault: "none",
+		meaning: "`{type: file, path: FILE}`, `{type: pem, data: TEXT}` or `{type: spire, socket_path: PATH}`: " +
+			"only callers with a certificate of this CA are let in. " +
+			"With `spire`, `trust_domains` lists those that are accepted",
+	}, {
+		name: "tls_version", decode: choice(&t.Version, map[string]uint16{"tls1.2": TLS12, "tls1.3": TLS13}), startOnly: &t.Version,
+		byDefault: "`tls1.3`", meaning: "the oldest version that is accepted; or `tls1.2`",
+	}}
+
+	// The following keys are accepted but have no effect on a server. reload_interval is not
+	// needed, since certificate files are always reread.
 	var unused bool
 	var unusedCA CASource
 	var unusedInterval time.Duration
-	known := fields{
-		"insecure":    boolean(&t.Insecure),
-		"source":      t.Source.decode,
-		"client_ca":   t.ClientCA.decode,
-		"tls_version": choice(&t.Version, map[string]uint16{"tls1.2": TLS12, "tls1.3": TLS13}),
-
-		// The following keys are accepted but have no effect on a server. reload_interval is not
-		// needed, since certificate files are always reread.
-		"reload_interval":              optional(duration(&unusedInterval)),
-		"ca_source":                    unusedCA.decode,
-		"include_system_ca_certs_pool": optional(boolean(&unused)),
-		"reload_client_ca_file":        optional(boolean(&unused)),
-	}
-	maps.Copy(known, more)
-	return v.decodeMap(known)
+	return append(keys,
+		row{name: "reload_interval", decode: optional(duration(&unusedInterval))},
+		row{name: "ca_source", decode: unusedCA.decode},
+		row{name: "include_system_ca_certs_pool", decode: optional(boolean(&unused))},
+		row{name: "reload_client_ca_file", decode: optional(boolean(&unused))},
+	)
 }
 
 func (s *CertificateSource) decode(v value) {
@@ -135,7 +198,7 @@ func (s *CertificateSource) decode(v value) {
 		"none":  {},
 		"file":  {"cert": filePath(&s.CertFile, acceptedFile), "key": filePath(&s.KeyFile, acceptedFile)},
 		"pem":   {"cert": nonEmptyStr(&s.CertPEM, acceptedPEM), "key": secret(&s.KeyPEM)},
-		"spire": spireFields(&s.SPIRE),
+		"spire": s.SPIRE.keys().fields(),
 	})
 	s.Type = sourceType(kind)
 	switch s.Type {
@@ -155,7 +218,7 @@ func (s *CASource) decode(v value) {
 		"none":  {},
 		"file":  {"path": filePath(&s.File, acceptedFile)},
 		"pem":   {"data": nonEmptyStr(&s.PEM, acceptedPEM)},
-		"spire": spireFields(&s.SPIRE),
+		"spire": s.SPIRE.keys().fields(),
 	})
 	s.Type = sourceType(kind)
 	switch s.Type {

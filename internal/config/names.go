@@ -42,31 +42,39 @@ func (n Names) Proto() *slimcppb.NameRules {
 	return rules
 }
 
+func (n *Names) keys() table {
+	return table{{
+		name: "mode", decode: choice(&n.Report, map[string]bool{"enforce": false, "report": true}),
+		byDefault: "`enforce`",
+		meaning:   "or `report`, which shows what the [rules](tenants.md) would refuse and changes no route",
+	}, {
+		name: "rules", decode: n.decodeRules,
+		byDefault: "none",
+		meaning: "list of `{match, announce, export, prefer}`: " +
+			"[who may announce a name, and who gets routes to it](tenants.md#rules)",
+	}}
+}
+
 // decode decodes the name rules. An unknown key is an error, since ignoring it could leave a rule open
 // to every group.
 func (n *Names) decode(v value) {
-	var items []object
 	before := len(v.problems)
-	v.decodeStrictMap(fields{
-		"mode": choice(&n.Report, map[string]bool{"enforce": false, "report": true}),
-		"rules": func(v value) {
-			v.list("a list of rules {match: …, announce: […]}", func(item value) {
-				var rule NameRule
-				items = append(items, item.nameRule(&rule))
-				n.Rules = append(n.Rules, rule)
-			})
-		},
-	})
+	found := v.decodeStrictMap(n.keys().fields())
 	if len(v.problems) > before {
 		return
 	}
 	_, problems := namerules.Compile(n.Proto(), checkRuleGroup)
 	for _, problem := range problems[:min(len(problems), maxProblems)] {
-		items[problem.RuleIndex].failAt(problem.Key, problem.Err.Error())
+		rule := found.keys["rules"].item(problem.RuleIndex).readObject()
+		rule.failAt(problem.Key, problem.Err.Error())
 	}
 }
 
-func (v value) nameRule(rule *NameRule) object {
+func (n *Names) decodeRules(v value) {
+	v.list("a list of rules {match: …, announce: […]}", func(item value) { n.Rules = append(n.Rules, item.nameRule()) })
+}
+
+func (v value) nameRule() (rule NameRule) {
 	found := v.decodeStrictMap(fields{
 		"match":    anyStr(&rule.Match),
 		"announce": ruleGroups(&rule.Announce),
@@ -75,7 +83,7 @@ func (v value) nameRule(rule *NameRule) object {
 	})
 	found.require("match", `three parts, such as "acme/pay/*"`)
 	rule.Match = normalizePlaceholder(rule.Match)
-	return found
+	return rule
 }
 
 func ruleGroups(to *[]string) decodeFunc {

@@ -40,8 +40,8 @@ type ownKey struct {
 // ownKeys lists the keys of each name that upstream uses nowhere, the outermost first.
 var ownKeys = sync.OnceValue(func() map[string][]ownKey {
 	byName, upstreamNames := map[string][]ownKey{}, []string{"name", "links"} // The table of keys has no rows for a segment's.
-	for _, row := range allKeys() {
-		parts := strings.Split(row.Name, ".")
+	for _, described := range allKeys() {
+		parts := strings.Split(described.Name, ".")
 		for i, name := range parts {
 			key := ownKey{strings.Join(parts[:i+1], "."), i < len(parts)-1}
 			if !isOwnPath(key.path) {
@@ -71,11 +71,11 @@ func (v value) ownKeyMeantBy(key string, child value, known fields) (elsewhere s
 		return "", isOwnPath(input.KeyPath(v.path, candidate)) && !isRemarkAtTop
 	}
 	names := fields{}
-	for name := range ownKeys() {
+	for name := range v.ownKeys() {
 		names[name] = ignore
 	}
 	name := closestKey(key, names)
-	for i, own := range ownKeys()[name] {
+	for i, own := range v.ownKeys()[name] {
 		// A word that only resembles a key, as "old" does "hold", needs that key's section as a second sign.
 		isLikely := i == 0 && (own.isSection || name == normalizeKey(key) || strings.Contains(name, "_"))
 		if child.couldBe(own) && (isLikely || v.hasSectionOf(own)) {

@@ -9,20 +9,12 @@ import (
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
-// roleFields returns the decoders of the keys that assign roles on a northbound listener.
-func roleFields(l *Listener) fields {
-	return fields{
-		"roles":                 optional(roles(&l.Roles)),
-		"allow_anonymous_admin": boolean(&l.AllowAnonymousAdmin),
-	}
-}
-
 func roles(to *map[string]Role) decodeFunc {
 	return func(v value) {
 		found := map[string]Role{}
-		table := fields{}
+		known := fields{}
 		for _, name := range []string{"admin", "operator", "reader"} {
-			table[name] = func(v value) {
+			known[name] = func(v value) {
 				var role Role
 				o := v.decodeStrictMap(fields{"names": roleNames(&role.Names), "claims": roleClaims(&role.Claims)})
 				if o.isMap && len(role.Names) == 0 && len(role.Claims) == 0 {
@@ -31,8 +23,8 @@ func roles(to *map[string]Role) decodeFunc {
 				found[name] = role
 			}
 		}
-		if o := v.decodeStrictMap(table); o.isMap && len(o.keys) == 0 {
-			v.fail("no roles: accepted: " + strings.Join(slices.Sorted(maps.Keys(table)), ", "))
+		if o := v.decodeStrictMap(known); o.isMap && len(o.keys) == 0 {
+			v.fail("no roles: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", "))
 		}
 		*to = found
 	}

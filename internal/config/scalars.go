@@ -21,13 +21,18 @@ func (v value) list(accepted string, each decodeFunc) {
 	case v.node.Kind != yaml.SequenceNode:
 		v.rejectValue(accepted, false)
 	default:
-		for i, node := range v.node.Content {
+		for i := range v.node.Content {
 			if i > 0 && len(v.problems) >= maxProblems {
 				return
 			}
-			each(value{v.decoder, node, input.ItemPath(v.path, i)})
+			each(v.item(i))
 		}
 	}
+}
+
+// item returns an element of a list.
+func (v value) item(i int) value {
+	return value{v.decoder, v.node.Content[i], input.ItemPath(v.path, i)}
 }
 
 // listOf decodes a list into a slice, with one decoder for each element. The slice is never nil.

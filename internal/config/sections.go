@@ -8,27 +8,46 @@ import (
 
 const defaultHold = 24 * time.Hour
 
+// keys returns the top-level keys, from which all others can be reached.
+func (c *Config) keys() table {
+	return table{
+		{
+			name: "northbound", decode: listeners(&c.Northbound, northboundKeys), items: listenerKeys(c.Northbound, northboundKeys),
+			byDefault: "port 50051, plaintext, for callers on this machine only",
+			meaning:   "the listener for operators, or a list of them",
+		},
+		{
+			name: "southbound", decode: listeners(&c.Southbound, southboundKeys), items: listenerKeys(c.Southbound, southboundKeys),
+			byDefault: "port 50052 on all addresses, plaintext", meaning: "the listener for nodes, or a list of them",
+		},
+		{
+			name: "local_socket", decode: optional(unixEndpoint(&c.LocalSocket)), startOnly: &c.LocalSocket,
+			byDefault: "none",
+			meaning: "`unix:///PATH` of a further northbound socket, " +
+				"which gives the role `admin` to the replica's user and group. A replica that cannot open it warns, and goes on. " +
+				"Commands [try `unix:///run/slim-cp/api.sock`](operate.md#on-a-replicas-machine) by themselves",
+		},
+		// LISTENER is no key of a file. Under this name the manual describes the keys of all listeners once.
+		{name: anyListener, below: northboundKeys(new(Listener))},
+		{name: "database", decode: c.Database.decode, below: c.Database.keys()},
+		{name: "cluster", decode: optional(decodeCluster(&c.Cluster)), below: c.Cluster.keys()},
+		{name: "topology", decode: optional(c.decodeTopology), below: c.topologyKeys()},
+		{name: "names", decode: optional(c.Names.decode), below: c.Names.keys()},
+		{name: "guard", decode: c.Guard.decode, below: c.Guard.keys()},
+		{name: "sessions", decode: optional(c.Sessions.keys().decode), below: c.Sessions.keys()},
+		{name: "reconciler", decode: optional(c.Reconciler.decode), below: c.Reconciler.keys()},
+		{name: "enforce_node_connection", decode: optional(c.connectionKeys().decode), below: c.connectionKeys()},
+		{name: "limits", decode: optional(c.Limits.keys().decode), below: c.Limits.keys()},
+		{name: "encryption", decode: c.decodeEncryption, below: c.encryptionSectionKeys()},
+		{name: "audit", decode: optional(c.Audit.decode), below: c.Audit.keys()},
+		{name: "admin", decode: optional(c.Admin.decode), below: c.Admin.keys()},
+		{name: "tracing", decode: optional(c.Tracing.decode), below: c.Tracing.keys()},
+	}
+}
+
 // decodeConfig decodes the top level of a file.
 func (v value) decodeConfig(c *Config) {
-	var guard object
-	sections := fields{
-		"northbound":              listeners(&c.Northbound, roleFields),
-		"southbound":              listeners(&c.Southbound, nil),
-		"reconciler":              optional(c.Reconciler.decode),
-		"database":                c.Database.decode,
-		"tracing":                 optional(c.Tracing.decode),
-		"topology":                optional(topology(&c.Topology, &c.RegistrationAuth)),
-		"names":                   optional(c.Names.decode),
-		"guard":                   func(v value) { guard = c.Guard.decode(v) },
-		"enforce_node_connection": optional(enforcedConnection(&c.EnforceNodeConnection, &c.GroupConnections)),
-		"sessions":                optional(c.Sessions.decode),
-		"limits":                  optional(c.Limits.decode),
-		"cluster":                 optional(decodeCluster(&c.Cluster)),
-		"audit":                   optional(c.Audit.decode),
-		"encryption":              encryptionKeys(&c.EncryptionKeys),
-		"admin":                   optional(c.Admin.decode),
-		"local_socket":            optional(unixEndpoint(&c.LocalSocket)),
-	}
+	sections := c.keys().fields()
 	v.topLevel = v.readObject()
 	found := v.decodeMap(sections)
 	v.hasSection = len(found.keys) == 0 // An explicit {} asks for all defaults, and so does not count as a blank file.
@@ -47,7 +66,7 @@ func (v value) decodeConfig(c *Config) {
 		found.keys["cluster"].warn("uploads without encryption.keys: a first secret is refused, and a state with secrets is not uploaded")
 	}
 	if found.has("guard") && len(v.problems) == 0 {
-		guard.checkGuard(c)
+		found.keys["guard"].readObject().checkGuard(c)
 	}
 	v.chooseAdminEndpoint(c)
 	if !found.hasValue("northbound") {
@@ -71,53 +90,100 @@ func (v value) checkDefaultEndpointFree(key string, e Endpoint) {
 // maxWorkers limits the goroutines of each work queue.
 const maxWorkers = 1024
 
+func (r *Reconciler) keys() table {
+	return table{{
+		name: "workers", decode: integer(&r.Workers, 0, math.MaxInt32), startOnly: &r.Workers,
+		byDefault: "`4`", meaning: "workers of each work queue, at most 1024",
+	}, {
+		name: "reconcile_period", decode: duration(&r.ReconcilePeriod), startOnly: &r.ReconcilePeriod,
+		byDefault: "`60s`", meaning: "how often each node is checked; `0s`: never",
+	}, {
+		name: "base_retry_delay", decode: duration(&r.BaseRetryDelay), startOnly: &r.BaseRetryDelay,
+		byDefault: "`200ms`", meaning: "delay after a node answered with an error, doubled each time",
+	}, {
+		name: "max_requeues", decode: integer(&r.MaxRequeues, 0, math.MaxInt32), startOnly: &r.MaxRequeues,
+		byDefault: "`15`", meaning: "after this many failures in a row the node waits for an event or a sweep",
+	}, {
+		name: "enable_orphan_detection", decode: boolean(&r.EnableOrphanDetection), startOnly: &r.EnableOrphanDetection,
+		byDefault: "`false`", meaning: "remove links from nodes that this control plane does not know",
+	}}
+}
+
 func (r *Reconciler) decode(v value) {
-	found := v.decodeMap(fields{
-		"max_requeues":            integer(&r.MaxRequeues, 0, math.MaxInt32),
-		"base_retry_delay":        duration(&r.BaseRetryDelay),
-		"reconcile_period":        duration(&r.ReconcilePeriod),
-		"enable_orphan_detection": boolean(&r.EnableOrphanDetection),
-		"workers":                 integer(&r.Workers, 0, math.MaxInt32),
-	})
+	found := v.decodeMap(r.keys().fields())
 	if r.Workers > maxWorkers {
 		found.keys["workers"].warn(fmt.Sprintf("value %d: accepted: at most %d; %[2]d are used", r.Workers, maxWorkers))
 	}
 	r.Workers = min(max(r.Workers, 1), maxWorkers)
 }
 
+// keys returns the keys of the type raft.
+func (d *Database) keys() table {
+	return table{{
+		name: "type", decode: ignore, startOnly: &d.Type,
+		byDefault: "`in_memory`",
+		meaning: "where the state is kept: `in_memory` or `raft`; `sqlite`, as upstream's files say, " +
+			"means `raft` in the directory `PATH.d`; a database at `PATH` is [imported once](migrate.md)",
+	}, {
+		name: "path", decode: filePath(&d.Path, "the path of a directory"), startOnly: &d.Path,
+		byDefault: "required with `raft`", meaning: "the directory of the log",
+	}}
+}
+
 // decode decodes the database section. It rejects null, since whoever writes the key intends to choose
 // where the state is stored.
 func (d *Database) decode(v value) {
-	var path string
 	kind, found := v.decodeVariant(map[string]fields{
 		"in_memory": {},
 		"inmemory":  {}, // the spelling that upstream's Helm chart documents
-		"raft":      {"path": filePath(&path, "the path of a directory")},
-		"sqlite":    {"path": filePath(&path, "the path of a file")},
+		"raft":      d.keys().fields(),
+		"sqlite":    {"path": filePath(&d.SQLitePath, "the path of a file")},
 	})
 	switch kind {
 	case "in_memory", "inmemory":
 		*d = Database{Type: InMemory}
 	case "raft":
 		found.require("path", "the path of a directory")
-		*d = Database{Type: Raft, Path: path}
+		*d = Database{Type: Raft, Path: d.Path}
 	case "sqlite":
 		found.require("path", "the path of a file")
-		*d = Database{Type: Raft, Path: path + ".d", SQLitePath: path}
+		*d = Database{Type: Raft, Path: d.SQLitePath + ".d", SQLitePath: d.SQLitePath}
 	}
 }
 
-func (s *Sessions) decode(v value) {
-	v.decodeMap(fields{
-		"failover_grace":      duration(&s.FailoverGrace),
-		"departure_grace":     duration(&s.DepartureGrace),
-		"replica_grace":       duration(&s.ReplicaGrace),
-		"detached_grace":      duration(&s.DetachedGrace),
-		"hold":                holdTime(&s.Hold),
-		"node_retention":      duration(&s.NodeRetention),
-		"tombstone_retention": duration(&s.TombstoneRetention),
-		"shutdown_delay":      duration(&s.ShutdownDelay),
-	})
+func (s *Sessions) keys() table {
+	return table{{
+		name: "failover_grace", decode: duration(&s.FailoverGrace),
+		byDefault: "`1s`", meaning: "time from the end of a node's stream until another node of its group takes its links",
+	}, {
+		name: "departure_grace", decode: duration(&s.DepartureGrace),
+		byDefault: "`10s`",
+		meaning:   "time from the end of the stream of a group's last node until its links and names are removed",
+	}, {
+		name: "replica_grace", decode: duration(&s.ReplicaGrace),
+		byDefault: "`5s`",
+		meaning: "time from the loss of a replica until its nodes that did not connect elsewhere depart, " +
+			"if another node of the group can take their links",
+	}, {
+		name: "detached_grace", decode: duration(&s.DetachedGrace),
+		byDefault: "`10m`",
+		meaning: "how long a node without a stream stays if no peer can replace it, " +
+			"and its replica was lost or a link that it accepts still works",
+	}, {
+		name: "hold", decode: holdTime(&s.Hold),
+		byDefault: "`24h`",
+		meaning: "how long a node with a [sidecar](sidecar.md) keeps its links while it cannot reach the cluster; " +
+			"`0s`: no limit",
+	}, {
+		name: "node_retention", decode: duration(&s.NodeRetention),
+		byDefault: "`24h`", meaning: "how long a departed node stays listed",
+	}, {
+		name: "tombstone_retention", decode: duration(&s.TombstoneRetention),
+		byDefault: "`1m`", meaning: "how long a deleted link or route stays listed",
+	}, {
+		name: "shutdown_delay", decode: duration(&s.ShutdownDelay), startOnly: &s.ShutdownDelay,
+		byDefault: "`1s`", meaning: "time between the pause of the listeners and the end of the streams; at most `10s` is waited",
+	}}
 }
 
 // holdTime decodes sessions.hold, the time for which a node may be cut off. It leaves the field nil for

@@ -8,28 +8,51 @@ import (
 	"github.com/slim-cp/slim-cp/internal/config/segmenttemplate"
 )
 
-// topology decodes the topology section. As in upstream's files, that section also has the registration
-// credentials.
-func topology(t *Topology, r *RegistrationAuth) decodeFunc {
+// topologyKeys returns the keys of the topology section. As in upstream's files, that section also has
+// the registration credentials.
+func (c *Config) topologyKeys() table {
+	return table{{
+		name: "links", decode: optional(defaultSegment(&c.Topology.Segments)),
+		byDefault: "none", meaning: "list of `{group, neighbors}`; `\"*\"` is every group; `domain` and `name` mean `group`",
+	}, {
+		name: "segments", decode: optional(segments(&c.Topology.Segments)),
+		byDefault: "none", meaning: "list of `{name, links}`; a `$group` in it makes one segment for each group",
+	}, {
+		name: "segments-template", decode: segmentsTemplate(&c.Topology.SegmentsTemplate),
+		byDefault: "none",
+		meaning: "a template of a list of segments, rendered for the present groups: " +
+			"[syntax](config.md#a-template-of-segments)",
+	}, {
+		name: "registration_auth", decode: c.RegistrationAuth.decode, below: c.RegistrationAuth.spireKeys(),
+		byDefault: "`{type: none}`",
+		meaning: "how nodes prove their group. With `{type: shared_secret, secrets: {GROUP: SECRET}}` " +
+			"they do by its secret. A byte order mark and newlines at the end of a secret are ignored, " +
+			"and [`keep`](config.md#in-git) stands for the active one. " +
+			"`[NEW, OLD]` gives a group [two secrets](sites.md#change-a-secret). " +
+			"Or [`{type: spire, socket_path: PATH}`](security.md#spire); " +
+			"with `match_node_id: true` the SPIFFE id must end in the id of the node",
+	}}
+}
+
+func (c *Config) decodeTopology(v value) {
+	known := c.topologyKeys().fields()
+	if head := v.readObject(); head.has("segments") && len(head.keys["segments"].node.Content) > 0 {
+		known["links"] = func(v value) { v.warn("ignored, as there are segments beside it") }
+	}
+	found := v.decodeMap(known)
+	if found.has("segments-template") && (found.has("links") || found.has("segments")) {
+		found.failAt("segments-template", "'links', 'segments', and 'segments-template' are mutually exclusive in topology config")
+	}
+	c.Topology.ConfigManaged = len(c.Topology.Segments) > 0 || c.Topology.SegmentsTemplate != ""
+}
+
+// defaultSegment decodes topology.links as the only segment. An empty list yields no segment.
+func defaultSegment(to *[]Segment) decodeFunc {
 	return func(v value) {
 		var links []Adjacency
-		table := fields{
-			"links":             optional(adjacencies(&links, false)),
-			"segments":          optional(segments(&t.Segments)),
-			"segments-template": segmentsTemplate(&t.SegmentsTemplate),
-			"registration_auth": r.decode,
+		if adjacencies(&links, false)(v); len(links) > 0 {
+			*to = []Segment{{Name: DefaultSegment, Links: links}}
 		}
-		if head := v.readObject(); head.has("segments") && len(head.keys["segments"].node.Content) > 0 {
-			table["links"] = func(v value) { v.warn("ignored, as there are segments beside it") }
-		}
-		found := v.decodeMap(table)
-		if found.has("segments-template") && (found.has("links") || found.has("segments")) {
-			found.failAt("segments-template", "'links', 'segments', and 'segments-template' are mutually exclusive in topology config")
-		}
-		if len(links) > 0 {
-			t.Segments = []Segment{{Name: DefaultSegment, Links: links}}
-		}
-		t.ConfigManaged = len(t.Segments) > 0 || t.SegmentsTemplate != ""
 	}
 }
 
@@ -94,11 +117,11 @@ func adjacencies(to *[]Adjacency, inSegment bool) decodeFunc {
 		v.list(acceptedLinks, func(item value) {
 			var a Adjacency
 			group := groupName(&a.Group, inSegment)
-			table := fields{"group": group, "domain": group, "name": group, "neighbors": neighbors(&a.Neighbors, inSegment)}
+			known := fields{"group": group, "domain": group, "name": group, "neighbors": neighbors(&a.Neighbors, inSegment)}
 			if head := item.readObject(); head.has("group") || head.has("domain") {
-				table["name"] = func(v value) { v.warn("ignored, as there is a group beside it") }
+				known["name"] = func(v value) { v.warn("ignored, as there is a group beside it") }
 			}
-			found := item.decodeMap(table)
+			found := item.decodeMap(known)
 			switch {
 			case found.has("group") && found.has("domain"):
 				item.fail("group and domain are the same key: accepted: one of them")

@@ -41,17 +41,26 @@ type OpenTelemetry struct {
 	SamplePercent  int
 }
 
-func (t *Tracing) decode(v value) {
+func (t *Tracing) keys() table {
+	keys := table{{
+		name: "log_level", decode: logLevel(&t.LogLevel),
+		byDefault: "`info`", meaning: "`trace`, `debug`, `info`, `warn`, `error`",
+	}, {
+		name: "format", decode: choice(&t.Format, map[string]LogFormat{"text": LogText, "json": LogJSON}), startOnly: &t.Format,
+		byDefault: "`text`", meaning: "how log lines are written: `text` or `json`",
+	}, {
+		name: "opentelemetry", decode: optional(openTelemetry(&t.OpenTelemetry)), startOnly: &t.OpenTelemetry,
+		below: new(OpenTelemetry).keys(new(bool)),
+	}}
 	var filters []string
-	v.decodeStrictMap(fields{
-		"log_level":            logLevel(&t.LogLevel),
-		"display_thread_names": boolean(&t.DisplayThreadNames),
-		"display_thread_ids":   boolean(&t.DisplayThreadIDs),
-		"filters":              strList(&filters), // ignored: the filters name upstream's Rust crates
-		"opentelemetry":        optional(openTelemetry(&t.OpenTelemetry)),
-		"format":               choice(&t.Format, map[string]LogFormat{"text": LogText, "json": LogJSON}),
-	})
+	return append(keys,
+		row{name: "display_thread_names", decode: boolean(&t.DisplayThreadNames)},
+		row{name: "display_thread_ids", decode: boolean(&t.DisplayThreadIDs)},
+		row{name: "filters", decode: strList(&filters)}, // ignored: the filters name upstream's Rust crates
+	)
 }
+
+func (t *Tracing) decode(v value) { v.decodeStrictMap(t.keys().fields()) }
 
 // logLevel decodes the log level. As in upstream, an unknown level means info.
 func logLevel(to *string) decodeFunc {
@@ -70,20 +79,35 @@ func logLevel(to *string) decodeFunc {
 	}
 }
 
+func (o *OpenTelemetry) keys(enabled *bool) table {
+	var unusedSeconds int
+	return table{{
+		name: "enabled", decode: boolean(enabled),
+		byDefault: "`false`", meaning: "export [traces](monitor.md#traces)",
+	}, {
+		name: "grpc", decode: optional(o.decodeCollector), below: o.collectorKeys(new(string), new(bool)),
+	}, {
+		name: "sample_percent", decode: integer(&o.SamplePercent, 0, 100),
+		byDefault: "`100`", meaning: "the share of changes that are traced",
+	}, {
+		name: "service_name", decode: anyStr(&o.ServiceName),
+		byDefault: "`slim-cp`", meaning: "the name of the service in traces",
+	}, {
+		name: "service_version", decode: anyStr(&o.ServiceVersion),
+		byDefault: "that of the binary", meaning: "the version of the service in traces",
+	}, {
+		name: "environment", decode: anyStr(&o.Environment),
+		byDefault: "none", meaning: "the deployment environment in traces",
+	}, {
+		name: "metrics_interval_secs", decode: integer(&unusedSeconds, 0, math.MaxInt32),
+	}}
+}
+
 func openTelemetry(to **OpenTelemetry) decodeFunc {
 	return func(v value) {
 		o := &OpenTelemetry{Address: "localhost:4317", Insecure: true, ServiceName: cmp.Or(os.Getenv("OTEL_SERVICE_NAME"), "slim-cp"), SamplePercent: 100}
 		var enabled bool
-		var seconds int
-		known := fields{
-			"enabled":               boolean(&enabled),
-			"grpc":                  optional(func(v value) { v.decodeCollector(o) }),
-			"service_name":          anyStr(&o.ServiceName),
-			"service_version":       anyStr(&o.ServiceVersion),
-			"environment":           anyStr(&o.Environment),
-			"sample_percent":        integer(&o.SamplePercent, 0, 100),
-			"metrics_interval_secs": integer(&seconds, 0, math.MaxInt32),
-		}
+		known := o.keys(&enabled).fields()
 		if found := v.readObject(); found.has("grpc") && (!found.hasValue("enabled") || strings.EqualFold(found.keys["enabled"].node.Value, "false")) {
 			known["grpc"] = ignore // errors in a disabled section must not keep a replica from starting
 		}
@@ -94,17 +118,39 @@ func openTelemetry(to **OpenTelemetry) decodeFunc {
 	}
 }
 
+// collectorKeys returns the keys of the section grpc. The collector's address follows from endpoint and insecure together.
+func (o *OpenTelemetry) collectorKeys(endpoint *string, insecure *bool) table {
+	tlsKeys := table{{
+		name: "insecure", decode: boolean(insecure),
+		byDefault: "`false`", meaning: "`true`: plaintext to an endpoint without a scheme",
+	}, {
+		name: "ca_source", decode: o.CA.decode,
+	}, {
+		name: "source", decode: o.Source.decode,
+	}}
+	return table{{
+		name: "endpoint", decode: nonEmptyStr(endpoint, acceptedCollector),
+		byDefault: "`http://localhost:4317`",
+		meaning: "the collector, for OTLP over gRPC: `http://HOST[:PORT]`, `https://HOST[:PORT]` or `HOST:PORT`. " +
+			"The endpoint, headers, certificates and service name may also come from `OTEL_EXPORTER_OTLP_*` and " +
+			"`OTEL_SERVICE_NAME`; the file wins",
+	}, {
+		name: "headers", decode: optional(headers(&o.Headers)),
+		byDefault: "none", meaning: "`{NAME: VALUE}`, sent with each export",
+	}, {
+		name: "tls", decode: optional(tlsKeys.decode), below: tlsKeys,
+		byDefault: "the system's CAs, no client certificate",
+		meaning: "`ca_source` verifies the collector: `{type: file, path: FILE}` or `{type: pem, data: TEXT}`. " +
+			"`source` is the client certificate: `{type: file, cert: FILE, key: FILE}`, or the same with `pem`. " +
+			"SPIRE (`socket_path`, `target_spiffe_id`, `jwt_audiences`, `trust_domains`) is refused",
+	}}
+}
+
 // decodeCollector decodes the collector's settings, which have the form of upstream's gRPC client
 // settings. The endpoint's scheme decides whether TLS is used; without a scheme, tls.insecure decides.
-func (v value) decodeCollector(o *OpenTelemetry) {
+func (o *OpenTelemetry) decodeCollector(v value) {
 	endpoint, insecure := "http://"+o.Address, false
-	found := v.decodeMap(fields{
-		"endpoint": nonEmptyStr(&endpoint, acceptedCollector),
-		"headers":  optional(headers(&o.Headers)),
-		"tls": optional(func(v value) {
-			v.decodeMap(fields{"insecure": boolean(&insecure), "ca_source": o.CA.decode, "source": o.Source.decode})
-		}),
-	})
+	found := v.decodeMap(o.collectorKeys(&endpoint, &insecure).fields())
 	if !o.setEndpoint(endpoint, insecure) {
 		found.failAt("endpoint", "not an address: accepted: "+acceptedCollector)
 	}

@@ -57,7 +57,7 @@ func (v value) reportUnknown(key string, child value, known fields, strict bool)
 		child.fail("unknown key, without which no tenant is guarded against; write guard, at the top level")
 	case indentation != "":
 		child.fail("unknown key; " + indentation)
-	case !protects && v.path == "" && isEssentialKeyWithDots(key):
+	case !protects && v.path == "" && v.isEssentialKeyWithDots(key):
 		child.fail("unknown key" + hint)
 	case strict || v.unknownKeyIsFatal(key, known) || protects && strings.HasPrefix(v.path, "topology"):
 		if protects && hint == "" {
@@ -80,9 +80,9 @@ func (v value) reportUnknown(key string, child value, known fields, strict bool)
 }
 
 // isEssentialKeyWithDots reports whether a key is the path of one in essentialKeys, as in "database.type: raft".
-func isEssentialKeyWithDots(key string) bool {
+func (d *decoder) isEssentialKeyWithDots(key string) bool {
 	parts := strings.Split(key, ".")
-	return len(parts) > 1 && slices.Contains(essentialKeys, parts[0]) && slices.Contains(sectionsByKey()[parts[1]], parts[0])
+	return len(parts) > 1 && slices.Contains(essentialKeys, parts[0]) && slices.Contains(d.sectionsByKey()[parts[1]], parts[0])
 }
 
 // didYouMean returns a hint that names the closest known key, for the end of a message. It returns ""

@@ -31,6 +31,28 @@ func (s Secret) IsHash() bool {
 	return strings.HasPrefix(string(s), "$2a$") || strings.HasPrefix(string(s), "$2b$") || strings.HasPrefix(string(s), "$2y$")
 }
 
+// singleUser has the values of the keys username and password.
+type singleUser struct {
+	name      string
+	passwords []Secret
+}
+
+// basicKeys returns the keys of the type basic.
+func (a *Auth) basicKeys(user *singleUser) table {
+	return table{{
+		name: "users", decode: optional(users(&a.Users)),
+		byDefault: "none",
+		meaning: "with `basic`: `{NAME: PASSWORD}`. A password is plain text or a bcrypt hash (`htpasswd -B`), " +
+			"or a list of two during a change",
+	}, {
+		name: "username", decode: validStr(&user.name, validUserName, acceptedUserName),
+		byDefault: "none", meaning: "with `basic`: the name of a single user",
+	}, {
+		name: "password", decode: passwordList(&user.passwords),
+		byDefault: "none", meaning: "with `basic`: the password of `username`",
+	}}
+}
+
 // addUser adds the single user that upstream's files define with username and password. It requires at
 // least one user.
 func (o object) addUser(a *Auth, name string, passwords []Secret) {

@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/auth"
 	"github.com/slim-cp/slim-cp/internal/auth/login"
 	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/server/preflight"
 )
 
@@ -53,7 +54,7 @@ func unloadableConfigNote(err error) string {
 		return "a restart would fail: " + err.Error()
 	}
 	where := "its configuration file"
-	if at := slices.IndexFunc(problems, func(p config.Problem) bool { return !p.Warning }); at >= 0 && problems[at].Line > 0 {
+	if at := slices.IndexFunc(problems, func(p input.Problem) bool { return !p.Warning }); at >= 0 && problems[at].Line > 0 {
 		where = fmt.Sprintf("line %d of %s", problems[at].Line, problems[at].File)
 	}
 	return restartFailureNote(where)

@@ -63,7 +63,7 @@ func configKeyNames(*cobra.Command, string) []string { return config.KeyNames() 
 
 // inspectConfig returns the problems of a configuration file, and the text to print after its path if
 // the file is valid.
-func inspectConfig(ctx context.Context, path string) (problems []config.Problem, verdict string) {
+func inspectConfig(ctx context.Context, path string) (problems []input.Problem, verdict string) {
 	if clusterfiles.IsSettings(path) {
 		return clusterfiles.CheckSettings(ctx, path), " is valid as the settings of all replicas"
 	}
@@ -77,7 +77,7 @@ func inspectConfig(ctx context.Context, path string) (problems []config.Problem,
 		problems = append(problems, preflight.SharedAuthorities(ctx, path, settings)...)
 	}
 	// A node keeps all its settings under "services", which a replica ignores as an unknown key.
-	if at := slices.IndexFunc(problems, func(p config.Problem) bool { return p.Key == "services" }); at >= 0 && settings != nil && settings.IsNodesFile {
+	if at := slices.IndexFunc(problems, func(p input.Problem) bool { return p.Key == "services" }); at >= 0 && settings != nil && settings.IsNodesFile {
 		problems[at].Text = "this is a SLIM node's file, which only the node can check, and with which no replica starts"
 		return problems, " was not checked as a node's file"
 	}
@@ -95,7 +95,7 @@ func checkConfig(command *cobra.Command, path string, strict bool) error {
 			severity, colour = "warning", yellow
 			warnings++
 		}
-		fmt.Fprintf(&text, "%s: %s\n", colours.paint(colour, severity), oneLine(problem.String()))
+		fmt.Fprintf(&text, "%s: %s\n", colours.paint(colour, severity), oneLine(problem.Error()))
 		documents = append(documents, map[string]any{
 			"severity": strings.ToUpper(severity), "line": problem.Line, "key": problem.Key, "message": problem.Text,
 		})
@@ -104,7 +104,7 @@ func checkConfig(command *cobra.Command, path string, strict bool) error {
 	if valid {
 		text.WriteString(colours.paint(green, printable(path)+verdict) + "\n")
 	}
-	keys := mapSlice(problems, func(p config.Problem) string { return p.Key })
+	keys := mapSlice(problems, func(p input.Problem) string { return p.Key })
 	if err := writeOutput(command, text.String(), map[string]any{"file": path, "valid": valid, "problems": documents}, keys); err != nil || valid {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
-	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/sidecar/process"
 )
 
@@ -82,10 +82,11 @@ func runSidecar(command *cobra.Command, flags process.Flags, version string) err
 }
 
 // sidecarProblems checks a sidecar's file for "config check".
-func sidecarProblems(ctx context.Context, path string, text []byte) (problems []config.Problem) {
+func sidecarProblems(ctx context.Context, path string, text []byte) (problems []input.Problem) {
 	failures, warnings := process.Check(ctx, text)
 	for i, p := range slices.Concat(failures, warnings) {
-		problems = append(problems, config.Problem{File: path, Line: p.Line, Key: p.Key, Text: p.Text, Warning: i >= len(failures)})
+		p.File, p.Warning = path, i >= len(failures)
+		problems = append(problems, p)
 	}
 	return problems
 }

@@ -73,7 +73,7 @@ func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 		logger.Warn(warning)
 	}
 	for _, warning := range preflight.SharedAuthorities(ctx, cmp.Or(file, defaultFile), settings) {
-		logger.Warn(warning.String())
+		logger.Warn(warning.Error())
 	}
 	return withExitCode(server.Run(ctx, server.Options{
 		Config: settings, Reload: read, Hangups: hangups, Version: versionText(), Logger: logger, Log: log, Stdout: output, Stderr: stderr,

@@ -13,12 +13,11 @@ import (
 	"github.com/slim-cp/slim-cp/internal/text/shorten"
 )
 
-const (
-	// maxProblems limits the number of errors reported for a file, and separately the number of warnings.
-	maxProblems = 1000
-	// maxUnknownKeys limits the unknown keys of a file, since each must be compared with all known keys.
-	maxUnknownKeys = 50_000
-)
+// maxProblems limits the number of errors reported for a file, and separately the number of warnings.
+var maxProblems = input.Configuration.MaxProblems()
+
+// maxUnknownKeys limits the unknown keys of a file, since each must be compared with all known keys.
+const maxUnknownKeys = 50_000
 
 // decoder collects the errors and warnings about one configuration file.
 type decoder struct {
@@ -28,17 +27,17 @@ type decoder struct {
 	file                string
 	topLevel            object
 	originalText        map[*yaml.Node]string // the text of values before references were replaced; see input.Resolver
-	problems            []Problem
-	warnings            []Problem
-	unsupportedSettings []Problem
+	problems            []input.Problem
+	warnings            []input.Problem
+	unsupportedSettings []input.Problem
 
 	// oldLoggingKeys has a problem for each logging key of upstream's control plane before 1.5. They
 	// are warnings, unless the file is rejected for other old keys: then they are errors too, so that
 	// all old keys are listed together.
-	oldLoggingKeys []Problem
+	oldLoggingKeys []input.Problem
 	hasFatalOldKey bool // true if a key of upstream's control plane before 1.5 makes the file invalid
 
-	usedEndpoints map[string]Problem // where in the file each endpoint first appears
+	usedEndpoints map[string]input.Problem // where in the file each endpoint first appears
 
 	misplacedKeys   []misplacedKey // checked once the whole file is decoded
 	unknownKeyCount int            // so far in the file
@@ -66,8 +65,8 @@ type decodeFunc func(value)
 // fields maps each known key of an object to its decoder.
 type fields map[string]decodeFunc
 
-func (v value) problem(text string) Problem {
-	return Problem{File: v.file, Line: v.node.Line, Key: v.path, Text: text}
+func (v value) problem(text string) input.Problem {
+	return input.Problem{File: v.file, Line: v.node.Line, Key: v.path, Text: text}
 }
 
 func (v value) fail(text string) { v.problems = append(v.problems, v.problem(text)) }
@@ -87,7 +86,7 @@ func (v value) rejectValue(accepted string, shown bool) {
 	v.problems = append(v.problems, v.valueProblem(accepted, shown))
 }
 
-func (v value) valueProblem(accepted string, shown bool) Problem {
+func (v value) valueProblem(accepted string, shown bool) input.Problem {
 	what := "a list"
 	switch {
 	case v.node.Kind == yaml.MappingNode:
@@ -127,7 +126,7 @@ type object struct {
 	value
 	keys           map[string]value
 	keyOrder       []string // the keys in the order of the file
-	syntaxProblems []Problem
+	syntaxProblems []input.Problem
 	isMap          bool // false if the value is not a map
 	hasOldKeys     bool // true if the map has keys of upstream's control plane before 1.5; missing keys are then not reported
 }
@@ -155,7 +154,7 @@ func (v value) decodeObject(known fields, strict bool) object {
 		default:
 			errorCount, warningCount := len(v.problems), len(v.warnings)
 			v.reportUnknown(key, child, known, strict)
-			for _, added := range [][]Problem{v.problems[errorCount:], v.warnings[warningCount:]} {
+			for _, added := range [][]input.Problem{v.problems[errorCount:], v.warnings[warningCount:]} {
 				for i := range added {
 					added[i].IsUnknownKey = true
 				}

@@ -49,7 +49,7 @@ func TestFiles(t *testing.T) {
 			same(t, "warnings", c.Warnings, said["warning"])
 			var unserved []string
 			for _, p := range c.Unserved() {
-				unserved = append(unserved, p.String())
+				unserved = append(unserved, p.Error())
 			}
 			same(t, "unserved", unserved, said["unserved"])
 		})

@@ -49,8 +49,8 @@ func checkErrors(t *testing.T, err error) {
 		t.Fatalf("%T: %v", err, err)
 	}
 	for _, p := range problems {
-		if strings.Contains(p.String(), "\n") || p.Text == "" {
-			t.Errorf("not one line: %q", p.String())
+		if strings.Contains(p.Error(), "\n") || p.Text == "" {
+			t.Errorf("not one line: %q", p.Error())
 		}
 	}
 }

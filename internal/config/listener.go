@@ -264,5 +264,5 @@ func (o object) checkTransport(l Listener) {
 // hasErrorsAt reports whether an error was recorded for a key or any of its subkeys.
 func (o object) hasErrorsAt(key string) bool {
 	prefix := input.KeyPath(o.path, key)
-	return slices.ContainsFunc(o.problems, func(p Problem) bool { return p.Key == prefix || strings.HasPrefix(p.Key, prefix+".") })
+	return slices.ContainsFunc(o.problems, func(p input.Problem) bool { return p.Key == prefix || strings.HasPrefix(p.Key, prefix+".") })
 }

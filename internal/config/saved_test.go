@@ -124,7 +124,7 @@ func TestMessagesNameTheCause(t *testing.T) {
 		_, problems := config.Inspect(t.Context(), savedFile(t, test.text))
 		found, refused := false, false
 		for _, problem := range problems {
-			found = found || strings.Contains(problem.String(), test.want)
+			found = found || strings.Contains(problem.Error(), test.want)
 			refused = refused || !problem.Warning
 		}
 		if !found || refused == test.warning {

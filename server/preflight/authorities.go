@@ -12,7 +12,7 @@ import (
 
 // SharedAuthorities warns of each northbound listener that shares a CA with a southbound listener, so
 // that a site's certificate would have the role admin. A file that cannot be read gives no warning.
-func SharedAuthorities(ctx context.Context, file string, settings *config.Config) (warnings []config.Problem) {
+func SharedAuthorities(ctx context.Context, file string, settings *config.Config) (warnings []input.Problem) {
 	read := func(path, text string) []*x509.Certificate {
 		certificates, _ := input.ParseCertificates([]byte(text))
 		if path != "" {
@@ -32,7 +32,7 @@ func SharedAuthorities(ctx context.Context, file string, settings *config.Config
 					return c.Equal(authority) || c.CheckSignatureFrom(authority) == nil
 				})
 			}) {
-				warnings = append(warnings, config.Problem{File: file, Key: north.Key + ".tls.client_ca", Warning: true, Text: fmt.Sprintf(
+				warnings = append(warnings, input.Problem{File: file, Key: north.Key + ".tls.client_ca", Warning: true, Text: fmt.Sprintf(
 					"%s uses this CA too, so a site's certificate from it has the role admin: give operators a CA of their own, or set %s.roles", south.Key, north.Key)})
 				break
 			}

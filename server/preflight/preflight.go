@@ -36,7 +36,7 @@ const (
 // checker collects the problems of one file.
 type checker struct {
 	file     string
-	problems []config.Problem
+	problems []input.Problem
 	bindings []binding
 }
 
@@ -45,7 +45,7 @@ type binding struct{ key, host, port string }
 
 // Check returns the problems that would keep a replica with these settings from starting. file is named
 // in each problem.
-func Check(file string, settings *config.Config) []config.Problem {
+func Check(file string, settings *config.Config) []input.Problem {
 	c := &checker{file: file}
 	for _, listener := range slices.Concat(settings.Northbound, settings.Southbound) {
 		c.checkEndpoint(listener.Key, listener.Endpoint)
@@ -71,7 +71,7 @@ func Check(file string, settings *config.Config) []config.Problem {
 
 func (c *checker) addProblem(key string, err error) {
 	if err != nil {
-		c.problems = append(c.problems, config.Problem{File: c.file, Key: key, Text: err.Error(), Warning: input.IsSkippedBlock(err)})
+		c.problems = append(c.problems, input.Problem{File: c.file, Key: key, Text: err.Error(), Warning: input.IsSkippedBlock(err)})
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
@@ -30,18 +29,18 @@ func IsSettings(path string) bool {
 }
 
 // CheckSettings returns the problems of the shared settings, once they are merged into a replica's file.
-func CheckSettings(ctx context.Context, path string) []config.Problem {
+func CheckSettings(ctx context.Context, path string) []input.Problem {
 	problems, err := settingsProblemsIn(ctx, filepath.Dir(path))
 	if content, ok := errors.AsType[*settingsError](err); ok {
 		err = content.cause // The problem names the file itself.
 	}
 	if err != nil {
-		return []config.Problem{{File: path, Text: err.Error()}}
+		return []input.Problem{{File: path, Text: err.Error()}}
 	}
 	return problems
 }
 
-func settingsProblemsIn(ctx context.Context, root string) ([]config.Problem, error) {
+func settingsProblemsIn(ctx context.Context, root string) ([]input.Problem, error) {
 	d, err := openDirectory(ctx, root)
 	if err != nil {
 		return nil, err

@@ -83,7 +83,7 @@ func parseTree(content []byte) (root *yaml.Node, err error) {
 	if root, err = input.ParseYAML(content, input.Configuration); root == nil {
 		return nil, err
 	}
-	fail := func(line int, _, text string) { err = cmp.Or[error](err, &input.LineError{Line: line, Text: text}) }
+	fail := func(line int, _, text string) { err = cmp.Or[error](err, input.Problem{Line: line, Text: text}) }
 	root, _ = input.Resolver{Syntax: input.Nowhere, Fail: fail, Warn: func(int, string, string) {}}.Resolve(root)
 	return root, cmp.Or(err, checkDuplicateKeys(root))
 }
@@ -95,7 +95,7 @@ func checkDuplicateKeys(node *yaml.Node) error {
 	for i, child := range node.Content {
 		if node.Kind == yaml.MappingNode && i%2 == 0 {
 			if seen[child.Value] {
-				return &input.LineError{Line: child.Line, Text: fmt.Sprintf("the key %.80q stands twice: write its values under one", child.Value)}
+				return input.Problem{Line: child.Line, Text: fmt.Sprintf("the key %.80q stands twice: write its values under one", child.Value)}
 			}
 			seen[child.Value] = true
 		}
@@ -163,7 +163,7 @@ func (d *directory) siteAddress(replica Replica, from sources) string {
 
 // settingsProblems returns the errors and warnings that a replica would report for its generated file,
 // attributed to the shared settings.
-func (d *directory) settingsProblems(wanted replicaFile, from sources) []config.Problem {
+func (d *directory) settingsProblems(wanted replicaFile, from sources) []input.Problem {
 	text := string(wanted.content)
 	for _, key := range from.encryptionKeys {
 		text = strings.ReplaceAll(text, "${file:"+d.inventory.keysDir()+"/"+key.name+"}", strings.TrimSpace(string(key.content)))
@@ -185,7 +185,7 @@ func (d *directory) settingsProblems(wanted replicaFile, from sources) []config.
 			}
 		}
 	}
-	problems = slices.DeleteFunc(problems, func(problem config.Problem) bool {
+	problems = slices.DeleteFunc(problems, func(problem input.Problem) bool {
 		return unresolved[problem.Key] && !problem.IsUnknownKey && !problem.Warning
 	})
 	problems = slices.Concat(problems, malformed, d.clusterWideProblems(wanted.settings))
@@ -197,28 +197,28 @@ func (d *directory) settingsProblems(wanted replicaFile, from sources) []config.
 
 // clusterWideProblems finds settings that are valid for one replica, but break a cluster if all
 // replicas have them.
-func (d *directory) clusterWideProblems(settings *yaml.Node) (problems []config.Problem) {
+func (d *directory) clusterWideProblems(settings *yaml.Node) (problems []input.Problem) {
 	for _, section := range []string{"northbound", "southbound", "cluster"} {
 		listeners := listItems(lookUp(settings, section))
 		if len(listeners) == 0 {
-			problems = append(problems, config.Problem{Key: section, Text: "the generated files need this section: do not delete it"})
+			problems = append(problems, input.Problem{Key: section, Text: "the generated files need this section: do not delete it"})
 			continue
 		}
 		host, _, _ := net.SplitHostPort(textAt(listeners[0], "endpoint"))
 		if address := net.ParseIP(host); address != nil && !address.IsUnspecified() && len(d.inventory.Replicas) > 1 {
-			problems = append(problems, config.Problem{Key: section + ".endpoint", Warning: true, Text: fmt.Sprintf(
+			problems = append(problems, input.Problem{Key: section + ".endpoint", Warning: true, Text: fmt.Sprintf(
 				"every replica would listen on %s alone, and not at the address of its own host: write 0.0.0.0", host)})
 		}
 	}
 	if lookUp(settings, "encryption", "keys") == nil {
-		problems = append(problems, config.Problem{Key: "encryption", Warning: true, Text: "without their keys, replicas cannot open secrets that are already encrypted"})
+		problems = append(problems, input.Problem{Key: "encryption", Warning: true, Text: "without their keys, replicas cannot open secrets that are already encrypted"})
 	}
 	return problems
 }
 
 // findReferences returns the keys whose values depend on a reference such as ${env:NAME}, and a problem
 // for each malformed reference.
-func findReferences(text string) (keys map[string]bool, malformed []config.Problem) {
+func findReferences(text string) (keys map[string]bool, malformed []input.Problem) {
 	tree, err := parseTree([]byte(text))
 	if err != nil {
 		return nil, nil // The caller parses the text too, and reports the error.
@@ -231,7 +231,7 @@ func findReferences(text string) (keys map[string]bool, malformed []config.Probl
 	}
 	fail := func(_ int, key, text string) {
 		if !wellFormed {
-			malformed = append(malformed, config.Problem{Key: key, Text: text})
+			malformed = append(malformed, input.Problem{Key: key, Text: text})
 		}
 		wellFormed = false
 		keys[key] = true
@@ -283,7 +283,7 @@ func (d *directory) warnOfNulls(generated, patch *yaml.Node, path string) {
 }
 
 // warnOfKey adds a warning about a key of the shared settings. Only "config generate" shows it; it is
-// not a config.Problem, which would fail "config check --strict".
+// not a input.Problem, which would fail "config check --strict".
 func (d *directory) warnOfKey(key, format string, args ...any) {
 	d.warnf("%s: %s: %s", d.path(SettingsFile), key, fmt.Sprintf(format, args...))
 }

@@ -3,7 +3,6 @@ package input
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -15,23 +14,6 @@ import (
 	"github.com/slim-cp/slim-cp/internal/text/nearest"
 	"github.com/slim-cp/slim-cp/internal/text/shorten"
 )
-
-// maxProblems limits the number of errors reported for a settings file, and separately the number of warnings.
-const maxProblems = 100
-
-// Problem is an error or a warning about a key of a file.
-type Problem struct {
-	Line      int // 0 if the line is unknown
-	Key, Text string
-}
-
-func (p Problem) Error() string {
-	text := p.Text
-	if p.Key != "" {
-		text = p.Key + ": " + text
-	}
-	return (&LineError{p.Line, text}).Error()
-}
 
 // CommaList is a comma-separated string. A file may also write it as a YAML list.
 type CommaList string
@@ -74,15 +56,13 @@ func (f Format) Read(ctx context.Context, path string, to any) (warnings []strin
 // Decode decodes YAML into a struct, and replaces references by their current content. An empty file
 // leaves the struct unchanged.
 func (f Format) Decode(ctx context.Context, content []byte, to any) (failures, warnings []Problem) {
-	root, err := ParseYAML(content, Settings)
-	if wrong, ok := errors.AsType[*LineError](err); ok {
-		return []Problem{{Line: wrong.Line, Text: wrong.Text}}, nil
+	resolver := Resolver{
+		Syntax: f.Syntax, Sources: SystemSources(ctx), Fail: Settings.Collect("", &failures), Warn: Settings.Collect("", &warnings),
 	}
+	root, _ := resolver.Parse(content, Settings)
 	if root == nil {
-		return nil, nil
+		return failures, nil
 	}
-	resolver := Resolver{Syntax: f.Syntax, Sources: SystemSources(ctx), Fail: appendProblemsTo(&failures), Warn: appendProblemsTo(&warnings)}
-	root, _ = resolver.Resolve(root)
 	shapeChecker{Format: f, fail: resolver.Fail}.check(root, reflect.TypeOf(to), "")
 	if len(failures) > 0 {
 		return failures, warnings
@@ -91,14 +71,6 @@ func (f Format) Decode(ctx context.Context, content []byte, to any) (failures, w
 		resolver.Fail(0, "", fmt.Sprintf("%.200s", err))
 	}
 	return failures, warnings
-}
-
-func appendProblemsTo(list *[]Problem) ReportFunc {
-	return func(line int, key, text string) {
-		if len(*list) < maxProblems {
-			*list = append(*list, Problem{line, key, text})
-		}
-	}
 }
 
 // shapeChecker checks a YAML tree against a Go type before the YAML library decodes it. The library's

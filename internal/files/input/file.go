@@ -28,18 +28,19 @@ const foundPipeTimeout = 2 * time.Second
 
 // Kind is a type of file, with its size limits. docs/limits.md lists the limits.
 type Kind struct {
-	name       string
-	maxBytes   int64
-	maxEntries int // YAML entries, which cost far more once parsed than as text
+	name        string
+	maxBytes    int64
+	maxEntries  int // YAML entries, which cost far more once parsed than as text
+	maxProblems int // see MaxProblems
 	// consume, if set, reads a file in place of readAll.
 	consume func(io.Reader) error
 }
 
 // The kinds of files.
 var (
-	Configuration = Kind{name: "a configuration file", maxBytes: 16 << 20, maxEntries: 500_000}
+	Configuration = Kind{name: "a configuration file", maxBytes: 16 << 20, maxEntries: 500_000, maxProblems: 1000}
 	Reference     = Kind{name: "the file of a reference", maxBytes: 16 << 20}
-	Settings      = Kind{name: "a client's settings", maxBytes: 1 << 20, maxEntries: 20_000}
+	Settings      = Kind{name: "a client's settings", maxBytes: 1 << 20, maxEntries: 20_000, maxProblems: 100}
 	Keys          = Kind{name: "a file of certificates or keys", maxBytes: 16 << 20}
 	Secret        = Kind{name: "a secret", maxBytes: 64 << 10}
 	Token         = Kind{name: "a token", maxBytes: 64 << 10}

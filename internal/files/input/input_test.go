@@ -201,7 +201,7 @@ func FuzzSavedFiles(f *testing.F) {
 	f.Fuzz(func(t *testing.T, content []byte) {
 		before := bytes.Clone(content)
 		_, _ = input.ParseKeyPair(content, content)
-		if _, err := input.ParseYAML(content, input.Settings); err != nil && !errors.As(err, new(*input.LineError)) {
+		if _, err := input.ParseYAML(content, input.Settings); err != nil && !errors.As(err, new(input.Problem)) {
 			t.Errorf("%T", err)
 		}
 		if !bytes.Equal(input.SecretVariants(content, 1)[0], before) {

@@ -62,13 +62,13 @@ func ParsePEM(content []byte) (blocks []Block, err error) {
 			damagedAt = len(part) - len(rest) + end[0]
 		}
 		if damagedAt >= 0 && err == nil {
-			err = &LineError{line + bytes.Count(part[:damagedAt], []byte("\n")), damagedBlock}
+			err = Problem{Line: line + bytes.Count(part[:damagedAt], []byte("\n")), Text: damagedBlock}
 		}
 		line, from = line+bytes.Count(part, []byte("\n")), next[2]
 	}
 	// A part in UTF-16 leaves zero bytes, and one in UTF-8 does not survive the decoding of UTF-16.
 	if len(blocks) > 0 && (bytes.Contains(text, []byte{0}) || bytes.Count(text, []byte(pemBegin)) < bytes.Count(content, []byte(pemBegin))) {
-		err = &LineError{Text: "parts of it are in another encoding, so their PEM blocks cannot be read: save each part as UTF-8"}
+		err = Problem{Text: "parts of it are in another encoding, so their PEM blocks cannot be read: save each part as UTF-8"}
 	}
 	return blocks, err
 }
@@ -83,12 +83,14 @@ func ParseCertificates(content []byte) ([]*x509.Certificate, error) {
 		case certificateBlock, "X509 CERTIFICATE":
 			certificate, err := x509.ParseCertificate(block.Bytes)
 			if err != nil {
-				damage = cmp.Or[error](damage, &LineError{block.Line, fmt.Sprintf("a certificate cannot be read (%v): copy it again, or remove it", err)})
+				text := fmt.Sprintf("a certificate cannot be read (%v): copy it again, or remove it", err)
+				damage = cmp.Or[error](damage, Problem{Line: block.Line, Text: text})
 				continue
 			}
 			all = append(all, certificate)
 		case "TRUSTED CERTIFICATE", "PKCS7":
-			damage = cmp.Or[error](damage, &LineError{block.Line, fmt.Sprintf("a block of the type %s cannot be read: convert it to %s with openssl", block.Type, certificateBlock)})
+			text := fmt.Sprintf("a block of the type %s cannot be read: convert it to %s with openssl", block.Type, certificateBlock)
+			damage = cmp.Or[error](damage, Problem{Line: block.Line, Text: text})
 		}
 	}
 	switch {

@@ -53,6 +53,19 @@ type Resolver struct {
 	Fail, Warn ReportFunc
 }
 
+// Parse is ParseYAML followed by Resolve, and passes all errors to Fail. The root is nil if the file has
+// no document, or cannot be parsed.
+func (r Resolver) Parse(content []byte, kind Kind) (root *yaml.Node, originalText map[*yaml.Node]string) {
+	root, err := ParseYAML(content, kind)
+	if problem, ok := errors.AsType[Problem](err); ok {
+		r.Fail(problem.Line, problem.Key, problem.Text)
+	}
+	if root == nil {
+		return nil, nil
+	}
+	return r.Resolve(root)
+}
+
 // Resolve returns a copy of a tree with aliases and references replaced. It also returns the original
 // text of each value that had a reference, so that messages can show that text instead of a secret.
 func (r Resolver) Resolve(root *yaml.Node) (resolved *yaml.Node, originalText map[*yaml.Node]string) {
@@ -74,9 +87,6 @@ type resolution struct {
 	warningCount  int                 // about suspicious characters, so far
 	limitReached  bool                // true once aliasedNodes or expandedBytes has reached its limit
 }
-
-// ReportFunc receives an error or a warning about a key.
-type ReportFunc func(line int, key, text string)
 
 // pathStep is one element of a key path: a map key or, if key is nil, an index in a list.
 type pathStep struct {

@@ -21,21 +21,8 @@ const (
 	curlyQuotes = "“”„‟‘’‚‛«»"
 )
 
-// LineError is an error at a line of a file. Its text contains no value from the file.
-type LineError struct {
-	Line int // 1-based; 0 if the error belongs to no line
-	Text string
-}
-
-func (e *LineError) Error() string {
-	if e.Line == 0 {
-		return e.Text
-	}
-	return fmt.Sprintf("line %d: %s", e.Line, e.Text)
-}
-
 // ParseYAML returns the root of the single document in a file, or nil if there is none. The error is a
-// *LineError.
+// Problem, whose text contains no value from the file.
 func ParseYAML(content []byte, kind Kind) (*yaml.Node, error) {
 	text := string(ToUTF8(content))
 	if err := checkCharacters(text); err != nil {
@@ -48,10 +35,10 @@ func ParseYAML(content []byte, kind Kind) (*yaml.Node, error) {
 	// Estimate the entries before parsing. The count above has one for each line, so add those that can
 	// share a line: nested list items ("- -") and explicit keys ("? ").
 	if entries+strings.Count(text, "- -")+strings.Count(text, "? ") > kind.maxEntries {
-		return nil, &LineError{Text: fmt.Sprintf("more than %d lines and entries, the limit for %s", kind.maxEntries, kind.name)}
+		return nil, Problem{Text: fmt.Sprintf("more than %d lines and entries, the limit for %s", kind.maxEntries, kind.name)}
 	}
 	root, err := SingleDocument(strings.NewReader(text))
-	if _, ours := errors.AsType[*LineError](err); err != nil && !ours {
+	if _, ours := errors.AsType[Problem](err); err != nil && !ours {
 		return nil, syntaxError(err)
 	}
 	return root, err
@@ -70,11 +57,11 @@ func SingleDocument(from io.Reader) (root *yaml.Node, err error) {
 		case document.Content[0].ShortTag() == "!!null":
 			continue
 		case root != nil:
-			return nil, &LineError{document.Line, "a second document: accepted: one document in a file"}
+			return nil, Problem{Line: document.Line, Text: "a second document: accepted: one document in a file"}
 		}
 		root = document.Content[0]
 		if line := firstLineTooDeep(root, maxDepth); line != 0 {
-			return nil, &LineError{line, fmt.Sprintf("nested more than %d levels deep: accepted: fewer levels", maxDepth)}
+			return nil, Problem{Line: line, Text: fmt.Sprintf("nested more than %d levels deep: accepted: fewer levels", maxDepth)}
 		}
 		root.HeadComment = strings.TrimSpace(document.HeadComment + "\n\n" + root.HeadComment)
 		root.FootComment = strings.TrimSpace(root.FootComment + "\n\n" + document.FootComment)
@@ -103,11 +90,13 @@ func checkCharacters(text string) error {
 		case r == '\n':
 			line++
 		case r == utf8.RuneError && !strings.HasPrefix(text[at:], string(utf8.RuneError)):
-			return &LineError{line, "not YAML: a byte that is not UTF-8, as from Windows-1252: save the file as UTF-8"}
+			return Problem{Line: line, Text: "not YAML: a byte that is not UTF-8, as from Windows-1252: save the file as UTF-8"}
 		case r == 0:
-			return &LineError{line, "not YAML: a zero byte, as in UTF-32 or in UTF-16 without a byte order mark: save the file as UTF-8"}
+			return Problem{Line: line, Text: "not YAML: a zero byte, as in UTF-32 or in UTF-16 without a byte order mark: " +
+				"save the file as UTF-8"}
 		case unicode.IsControl(r) && r != '\t' && r != '\r' && r != '\u0085':
-			return &LineError{line, fmt.Sprintf("not YAML: the control character %U: remove it, and check that this is a text file", r)}
+			return Problem{Line: line, Text: fmt.Sprintf("not YAML: the control character %U: "+
+				"remove it, and check that this is a text file", r)}
 		}
 	}
 	return nil
@@ -116,13 +105,13 @@ func checkCharacters(text string) error {
 // libraryError parses the YAML library's error text, which is the only source of the line number.
 var libraryError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
 
-// syntaxError returns an error of the YAML library as a LineError. The library's texts describe its
+// syntaxError returns an error of the YAML library as a Problem. The library's texts describe its
 // parser, and its line may be the one before the fault, so the usual mistakes follow.
 func syntaxError(err error) error {
 	const usualMistakes = "usual causes nearby: a tab, the indentation, a pasted quote or space, a backslash in double quotes, * or ${…} without quotes, %YAML 1.2"
 	parts := libraryError.FindStringSubmatch(err.Error())
 	line, _ := strconv.Atoi(parts[1]) // 0 if the error names no line
-	return &LineError{line, "not YAML: " + parts[2] + "; " + usualMistakes}
+	return Problem{Line: line, Text: "not YAML: " + parts[2] + "; " + usualMistakes}
 }
 
 // CharWarning returns a warning if a key or a value has characters that are probably unintended, such
@@ -160,7 +149,7 @@ func CharWarnings(node *yaml.Node) (all []error) {
 		return nil
 	}
 	if warning := CharWarning(node); warning != "" {
-		all = append(all, &LineError{node.Line, warning})
+		all = append(all, Problem{Line: node.Line, Text: warning})
 	}
 	for _, child := range node.Content {
 		all = append(all, CharWarnings(child)...)

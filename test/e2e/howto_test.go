@@ -24,7 +24,7 @@ func TestHowTos(t *testing.T) {
 	f := s.startFleet()
 	s.section("deploy.md", "Check")
 	s.follow("troubleshooting.md", nil)
-	s.section("operate.md", "Use slimctl")
+	s.section("variations.md", "Use slimctl")
 	s.follow("monitor.md", map[string]func(){"Debug": s.handOutFiles})
 
 	// test/upgrade has two versions; here only the steps count. test/drills has the hubs and sidecars.

@@ -126,21 +126,3 @@ func elideMiddle(text string, maxWidth int) string {
 	runes := []rune(text)
 	return string(runes[:maxWidth/2]) + "…" + string(runes[len(runes)-(maxWidth-1)/2:])
 }
-
-// onlyWide formats text with args if the output format is wide, and otherwise returns "".
-func (t *commandTree) onlyWide(text string, args ...any) string {
-	if t.format != formatWide {
-		return ""
-	}
-	return fmt.Sprintf(text, args...)
-}
-
-// secondsText formats a Unix time in seconds as RFC 3339, and 0 as absent.
-func secondsText(seconds int64) string {
-	if seconds == 0 {
-		return absent
-	}
-	return time.Unix(seconds, 0).UTC().Format(time.RFC3339)
-}
-
-func nanosText(nanos int64) string { return secondsText(nanos / int64(time.Second)) }

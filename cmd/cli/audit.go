@@ -8,12 +8,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func (t *commandTree) auditCommand() *cobra.Command {
-	list := listCommand("List the last thousand changes, the oldest first", t.listChanges)
-	t.addSortFlag(list, changeListing())
+func auditCommand(c *Client, printer *Printer) *cobra.Command {
+	l := newLister(c, printer)
+	list := l.stateCommand("List the last thousand changes, the oldest first", func(command *cobra.Command) error {
+		return listChanges(l, command)
+	})
+	l.addSortFlag(list, changeListing())
 	return nounCommand(&cobra.Command{Use: "audit", Short: "Who changed what"}, list)
 }
 
@@ -21,8 +24,8 @@ func changeListing() listing {
 	return listing{documentKey: "changes", columns: "TIME WHO PROOF FROM CHANGE RESULT INDEX REQUEST_ID", wideColumns: "PROOF FROM INDEX REQUEST_ID"}
 }
 
-func (t *commandTree) listChanges(command *cobra.Command) error {
-	answer, err := fetch(t, command, "list changes", &slimcppb.ListChangesRequest{}, client.ListChanges)
+func listChanges(l *lister, command *cobra.Command) error {
+	answer, err := l.client.Fetch(command, "list changes", &slimcppb.ListChangesRequest{}, API.ListChanges)
 	if err != nil {
 		return err
 	}
@@ -31,7 +34,7 @@ func (t *commandTree) listChanges(command *cobra.Command) error {
 	for _, change := range answer.GetChanges() {
 		from := change.GetCaller()
 		who, subject, keys := orAbsent(from.GetIdentity()), from.GetSubject(), []string(nil)
-		if name := t.replicaLabel(who); from.GetProof() == "replica" {
+		if name := replicaLabel(l.printer, who); from.GetProof() == "replica" {
 			who, subject = name, strings.ReplaceAll(subject, who, name)
 		}
 		if from.GetAction() == fleetdoc.AuditAction {
@@ -45,5 +48,5 @@ func (t *commandTree) listChanges(command *cobra.Command) error {
 			added.rows = append(added.rows, []string{"", "", "", "", "  " + key, "", "", ""})
 		}
 	}
-	return t.print(command, list)
+	return l.print(command, list)
 }

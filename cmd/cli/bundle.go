@@ -43,7 +43,7 @@ type bundle struct {
 	problems []string
 }
 
-func (t *commandTree) debugCommand() *cobra.Command {
+func debugCommand(c *Client) *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "debug", Short: "Collect what a bug report needs"}, &cobra.Command{
 		Use:   "bundle [FILE]",
 		Short: "Save the status, and the diagnostics of every member, in one archive",
@@ -55,7 +55,7 @@ func (t *commandTree) debugCommand() *cobra.Command {
 		RunE: func(command *cobra.Command, args []string) error {
 			name := "slim-cp-debug-" + time.Now().UTC().Format("20060102-150405")
 			path, b := cmp.Or(strings.Join(args, ""), name+".tar.gz"), &bundle{}
-			if err := t.connect(command, defaultLongWait, "collect diagnostics", b.collect); err != nil {
+			if err := c.Connect(command, defaultLongWait, "collect diagnostics", b.collect); err != nil {
 				return err
 			}
 			if err := b.save(path, name); err != nil {
@@ -67,20 +67,20 @@ func (t *commandTree) debugCommand() *cobra.Command {
 	})
 }
 
-func (b *bundle) collect(ctx context.Context, client client) error {
+func (b *bundle) collect(ctx context.Context, api API) error {
 	*b = bundle{files: map[string][]byte{}, problems: []string{}}
-	cluster, err := client.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
+	cluster, err := api.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
 	if err != nil {
 		return err
 	}
 	b.addDocument("cluster-status.json", cluster, nil)
-	fleet, err := client.Convergence(staleContext(ctx), &slimcppb.ConvergenceRequest{Verbose: true})
+	fleet, err := api.Convergence(staleContext(ctx), &slimcppb.ConvergenceRequest{Verbose: true})
 	b.addDocument("status.json", fleet, err)
-	events, err := client.ListEvents(staleContext(ctx), &slimcppb.ListEventsRequest{})
+	events, err := api.ListEvents(staleContext(ctx), &slimcppb.ListEventsRequest{})
 	b.addDocument("events.json", events, err)
-	changes, err := client.ListChanges(staleContext(ctx), &slimcppb.ListChangesRequest{})
+	changes, err := api.ListChanges(staleContext(ctx), &slimcppb.ListChangesRequest{})
 	b.addDocument("audit.json", changes, err)
-	active, err := client.GetFleetConfig(staleContext(ctx), &slimcppb.GetFleetConfigRequest{})
+	active, err := api.GetFleetConfig(staleContext(ctx), &slimcppb.GetFleetConfigRequest{})
 	b.addDocument("fleet-configuration.json", active, err)
 
 	// Collect files from every member, and from the replica that returned the status, which may not be a member.
@@ -88,7 +88,7 @@ func (b *bundle) collect(ctx context.Context, client client) error {
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
 	for _, id := range ids[:min(len(ids), maxMembers)] {
-		err := b.addMember(ctx, client, id)
+		err := b.addMember(ctx, api, id)
 		if id == cluster.GetReplicaId() && status.Code(err) == codes.PermissionDenied {
 			return err
 		}
@@ -119,10 +119,10 @@ func (b *bundle) addDocument(name string, answer proto.Message, err error) {
 
 // addMember streams the diagnostic files of one member into the bundle. It returns io.EOF when it has
 // received all of them.
-func (b *bundle) addMember(ctx context.Context, client slimcppb.MonitorServiceClient, id string) error {
+func (b *bundle) addMember(ctx context.Context, api slimcppb.MonitorServiceClient, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	stream, err := client.Diagnostics(ctx, &slimcppb.DiagnosticsRequest{Replica: id})
+	stream, err := api.Diagnostics(ctx, &slimcppb.DiagnosticsRequest{Replica: id})
 	if err != nil {
 		return err
 	}

@@ -24,14 +24,14 @@ type callError struct {
 	// skipped are the servers that were tried first and were unavailable.
 	skipped []skippedServer
 	// timeout is how long the call was allowed to take.
-	timeout    time.Duration
-	vocabulary vocabulary
-	cause      error
+	timeout time.Duration
+	program Program
+	cause   error
 }
 
 // newCallError wraps cause with the attempted action and the servers that were tried. A local failure,
 // such as a file error, is wrapped with the action only.
-func (t *commandTree) newCallError(action string, servers *serverPool, cause error) error {
+func (c *Client) newCallError(action string, servers *serverPool, cause error) error {
 	if errors.Is(cause, context.DeadlineExceeded) || errors.Is(cause, context.Canceled) {
 		cause = status.FromContextError(cause).Err()
 	}
@@ -40,7 +40,7 @@ func (t *commandTree) newCallError(action string, servers *serverPool, cause err
 	}
 	return &callError{
 		action: action, server: servers.current(), skipped: servers.skipped, timeout: servers.timeout,
-		vocabulary: t.vocabulary, cause: cause,
+		program: c.program, cause: cause,
 	}
 }
 
@@ -83,14 +83,19 @@ func (e *callError) reason() string {
 	return code.Code(answer).String() + ": " + failure.Text
 }
 
+// FailureReason describes the gRPC error of a call that was allowed to take timeout, without any hint.
+func FailureReason(cause error, timeout time.Duration) string {
+	return (&callError{timeout: timeout, cause: cause}).reason()
+}
+
 // hint returns advice on how to fix the error, or "" if there is none.
 func (e *callError) hint() string {
 	answer, failure := status.Code(e.cause), dial.ReadCallFailure(e.cause)
 	switch {
 	case answer == codes.Unauthenticated: // A replica that denies a caller says what to do.
-		return e.vocabulary.credentialsHint
+		return e.program.credentialsHint
 	case answer == codes.Unavailable && failure.NeverConnected:
-		return e.server.connectionHint(failure, e.vocabulary)
+		return e.server.connectionHint(failure, e.program)
 	case answer != codes.Unimplemented || failure.UnknownService == "":
 		return ""
 	case slices.Contains(servicesOfEveryVersion, failure.UnknownService):
@@ -107,7 +112,7 @@ var servicesOfEveryVersion = []string{
 
 // connectionHint guesses why a connection could not be established. A server that requires TLS or a
 // client certificate signals that only by closing the connection.
-func (e endpoint) connectionHint(failure dial.CallFailure, v vocabulary) string {
+func (e endpoint) connectionHint(failure dial.CallFailure, program Program) string {
 	own, now := e.firstExpiringCertificate(), time.Now()
 	switch {
 	case e.deniedLocalSocket:
@@ -115,7 +120,7 @@ func (e endpoint) connectionHint(failure dial.CallFailure, v vocabulary) string 
 	case e.deadLocalSocket && !failure.HungUp:
 		return "this machine's replica is not running: nothing listens at " + localSocket
 	case e.TLS == nil && failure.HungUp:
-		return "the server may want TLS: " + v.tlsHint + "; or this is not its northbound port"
+		return "the server may want TLS: " + program.tlsHint + "; or this is not its northbound port"
 	case e.TLS == nil:
 		return ""
 	case own != nil && now.After(own.NotAfter) && !failure.BeforeOwnCertificate:

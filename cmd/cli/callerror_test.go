@@ -114,7 +114,7 @@ func TestReasons(t *testing.T) {
 	} {
 		asked := newServerPool([]endpoint{{Endpoint: dial.Endpoint{Address: "h:1"}}}, 0)
 		asked.timeout = defaultLongWait
-		err := (&commandTree{}).newCallError("x", asked, status.Error(c.code, c.text))
+		err := (&Client{}).newCallError("x", asked, status.Error(c.code, c.text))
 		if err.Error() != c.want {
 			t.Errorf("%v %q reads %q, want %q", c.code, c.text, err, c.want)
 		}

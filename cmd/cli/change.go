@@ -13,10 +13,20 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
+
+// Submit calls a unary RPC that changes state, with the request id and the retry of callForChange.
+func (c *Client) Submit[Request, Response any](
+	command *cobra.Command, action string, request *Request, call unaryMethod[Request, Response],
+) (answer *Response, err error) {
+	err = c.callForChange(command, action, func(ctx context.Context, api API) (err error) {
+		answer, err = call(api, ctx, request)
+		return err
+	})
+	return answer, err
+}
 
 // callForChange connects to the control plane and runs a call that changes state. It distinguishes a change
 // that was certainly not made from one that may have been. The latter has its own exit code, since a
@@ -24,16 +34,16 @@ import (
 //
 // It attaches a request id, by which the control plane applies the change at most once. It retries once
 // if the replica was unavailable, as during an election.
-func (t *commandTree) callForChange(command *cobra.Command, action string, call func(context.Context, client) error) error {
+func (c *Client) callForChange(command *cobra.Command, action string, call func(context.Context, API) error) error {
 	progress := &callProgress{}
-	t.dev.commandChangesState = true
+	c.ExpectChange()
 	unknown := false
 	id := uuid.NewString()
-	err := t.connect(command, 0, action, func(ctx context.Context, c client) error {
+	err := c.Connect(command, 0, action, func(ctx context.Context, api API) error {
 		ctx = metadata.AppendToOutgoingContext(ctx, requestIDKey, id)
 		attempt := func() error {
 			progress.reset()
-			err := call(ctx, c)
+			err := call(ctx, api)
 			// If an earlier attempt may have made the change, only an attempt that has sent it again can
 			// decide the outcome: by success, or by a permanent error.
 			if decided := progress.sent.Load() && !isTransient(err); decided || !unknown {
@@ -46,7 +56,7 @@ func (t *commandTree) callForChange(command *cobra.Command, action string, call 
 			return err
 		}
 		return attempt()
-	}, grpc.WithStatsHandler(statsObserver(progress.record)))
+	}, progress.DialOption())
 	if err != nil && unknown {
 		return unknownOutcome(err)
 	}
@@ -75,20 +85,12 @@ func (r *changeReport) record(event stats.RPCStats) {
 	}
 }
 
-// withChanged returns a message with the key "changed" for its document, if a replica has reported that.
-func (t *commandTree) withChanged(message proto.Message) any {
-	if changed := t.report.changed.Load(); changed != nil {
-		return extended{message, map[string]any{"changed": *changed}}
+// Changed reports whether the command's calls have changed anything. known is false if no replica has said so.
+func (c *Client) Changed() (changed, known bool) {
+	if reported := c.report.changed.Load(); reported != nil {
+		return *reported, true
 	}
-	return message
-}
-
-// unchangedRemark returns what follows the sentence of a command that had nothing left to do.
-func (t *commandTree) unchangedRemark() string {
-	if changed := t.report.changed.Load(); changed != nil && !*changed {
-		return " (already so: nothing was changed)"
-	}
-	return ""
+	return false, false
 }
 
 // hasTimeLeft reports whether ctx has no deadline, or one that is at least the given duration away.
@@ -101,6 +103,14 @@ func hasTimeLeft(ctx context.Context, least time.Duration) bool {
 type callProgress struct {
 	sent, answered atomic.Bool
 }
+
+// DialOption returns the option by which a connection records its calls in p.
+func (p *callProgress) DialOption() grpc.DialOption {
+	return grpc.WithStatsHandler(statsObserver(p.record))
+}
+
+// HasSent reports whether the call has sent a request.
+func (p *callProgress) HasSent() bool { return p.sent.Load() }
 
 func (p *callProgress) reset() {
 	p.sent.Store(false)

@@ -3,149 +3,103 @@ package cli
 import (
 	"context"
 	"errors"
-	"io"
+	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/stats"
-	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
-
-	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// client embeds the gRPC clients of all services of a control plane, so that the method expression
-// client.Method can name any RPC.
-type client struct {
-	controlplanepb.ControlPlaneServiceClient
-	slimcppb.ClusterServiceClient
-	slimcppb.FleetServiceClient
-	slimcppb.SiteServiceClient
-	slimcppb.AccessServiceClient
-	slimcppb.MonitorServiceClient
-	slimcppb.SidecarServiceClient
-	slimcppb.RowServiceClient
+// DefaultServer is the northbound address that commands use when no server is given.
+const DefaultServer = "127.0.0.1:50051"
 
-	server endpoint
+// Client calls the control plane that the connection flags, the environment and the user's files select.
+// It serves one run of one command, which may connect several times.
+type Client struct {
+	program       Program
+	defaultServer string
+	flags         connectionFlags
+	dev           devFallback
+	report        changeReport
+	warnedOfFiles bool // true once the warnings about the client's files are printed
 }
 
-func newClient(connection *grpc.ClientConn, asked endpoint) client {
-	return client{
-		controlplanepb.NewControlPlaneServiceClient(connection),
-		slimcppb.NewClusterServiceClient(connection),
-		slimcppb.NewFleetServiceClient(connection),
-		slimcppb.NewSiteServiceClient(connection),
-		slimcppb.NewAccessServiceClient(connection),
-		slimcppb.NewMonitorServiceClient(connection),
-		slimcppb.NewSidecarServiceClient(connection),
-		slimcppb.NewRowServiceClient(connection),
-		asked,
-	}
+// NewClient returns a client for a program. It reads no file and opens no connection before the first call.
+// defaultServer is asked if no flag, environment variable or file names a server.
+func NewClient(program Program, defaultServer string) *Client {
+	return &Client{program: program, defaultServer: defaultServer}
 }
 
-// unaryMethod is a unary RPC of client, as a method expression such as client.GetNode.
-type unaryMethod[Request, Response any] func(client, context.Context, *Request, ...grpc.CallOption) (*Response, error)
+// AddFlags defines the connection flags (--server, --timeout, --tls.*, …) in a set of flags.
+func (c *Client) AddFlags(flags *pflag.FlagSet) { c.flags.define(flags, c.program, c.defaultServer) }
 
-// fetch connects to the control plane, calls a unary RPC that reads state, and returns the response.
-func fetch[Request, Response any](t *commandTree, command *cobra.Command, action string, request *Request, call unaryMethod[Request, Response]) (answer *Response, err error) {
-	err = t.connect(command, 0, action, func(ctx context.Context, c client) (err error) {
-		answer, err = call(c, ctx, request)
-		return err
-	})
-	return answer, err
+// Connect connects to the control plane, runs call against it and closes the connection. With several
+// servers, it tries one after the other until one is available.
+//
+// It blocks no longer than the timeout, which covers connecting and the whole answer. A slow call
+// passes a nonzero limit, which applies unless the user gave a timeout. action describes the attempt in
+// errors.
+func (c *Client) Connect(
+	command *cobra.Command, limit time.Duration, action string, call func(context.Context, API) error, options ...grpc.DialOption,
+) error {
+	ask := func(ctx context.Context, servers *serverPool) error { return servers.call(ctx, call) }
+	return c.connectServers(command, limit, action, ask, options...)
 }
 
-// submit calls a unary RPC that changes state, with the request id and the retry of commandTree.callForChange.
-func submit[Request, Response any](t *commandTree, command *cobra.Command, action string, request *Request, call unaryMethod[Request, Response]) (answer *Response, err error) {
-	err = t.callForChange(command, action, func(ctx context.Context, c client) (err error) {
-		answer, err = call(c, ctx, request)
-		return err
-	})
-	return answer, err
-}
-
-// submitAndPrint calls an RPC that changes state. On success it prints the given sentence, followed by
-// any remarks (notes) in the response.
-func submitAndPrint[Request, Response any](t *commandTree, command *cobra.Command, action string, request *Request, call unaryMethod[Request, Response], sentence, name string) error {
-	answer, err := submit(t, command, action, request, call)
+// connectServers is like Connect, but hands the whole serverPool to the function ask, which may make
+// several calls.
+func (c *Client) connectServers(
+	command *cobra.Command, limit time.Duration, action string, ask func(context.Context, *serverPool) error, options ...grpc.DialOption,
+) error {
+	endpoints, err := c.Endpoints(command)
 	if err != nil {
 		return err
 	}
-	var notes []string
-	if noted, ok := any(answer).(interface{ GetNotes() []string }); ok {
-		notes = noted.GetNotes()
+	if err := checkSingleServer(command, endpoints); err != nil {
+		return err
 	}
-	// The sentence is not abbreviated, since it quotes what the user has typed.
-	text := printable(sentence) + t.unchangedRemark() + t.displayText(command.OutOrStdout(), indented("", notes))
-	return writeOutput(command, text, t.format.document(t.withChanged(any(answer).(proto.Message))), []string{name})
+	if limit == 0 || endpoints[0].timeoutGiven {
+		limit = endpoints[0].timeout
+	}
+	ctx, cancel := context.WithTimeout(command.Context(), limit)
+	defer cancel()
+	var fresh staleReadInfo
+	if wantsStale(command) {
+		ctx, options = staleContext(ctx), append(options, grpc.WithStatsHandler(statsObserver(fresh.record)))
+	}
+	if c.program.reportsChanges {
+		options = append(options, grpc.WithStatsHandler(statsObserver(c.report.record)))
+	}
+	servers := newServerPool(endpoints, limit, options...)
+	defer servers.close()
+	if err := runOrAbandon(ctx, func() error { return ask(ctx, servers) }); errors.Is(err, errBlocked) {
+		return fmt.Errorf("%s: %w", action, err)
+	} else if err != nil {
+		return c.newCallError(action, servers, err)
+	}
+	fresh.printAge(command.ErrOrStderr())
+	return nil
 }
 
-// streamMethod is a method of client that answers with a stream.
-type streamMethod[Request, Entry any] func(client, context.Context, *Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Entry], error)
+// Fetch connects to the control plane, calls a unary RPC that reads state, and returns the response.
+func (c *Client) Fetch[Request, Response any](
+	command *cobra.Command, action string, request *Request, call unaryMethod[Request, Response],
+) (answer *Response, err error) {
+	err = c.Connect(command, 0, action, func(ctx context.Context, api API) (err error) {
+		answer, err = call(api, ctx, request)
+		return err
+	})
+	return answer, err
+}
 
-// fetchAll calls a server-streaming RPC that reads state, and returns all entries.
-func fetchAll[Request, Entry any](
-	t *commandTree, command *cobra.Command, action string, request *Request, call streamMethod[Request, Entry],
+// FetchAll calls a server-streaming RPC that reads state, and returns all entries.
+func (c *Client) FetchAll[Request, Entry any](
+	command *cobra.Command, action string, request *Request, call streamMethod[Request, Entry],
 ) (entries []*Entry, err error) {
-	err = t.connect(command, 0, action, func(ctx context.Context, c client) (err error) {
-		entries, err = receiveAll(call(c, ctx, request))
+	err = c.Connect(command, 0, action, func(ctx context.Context, api API) (err error) {
+		entries, err = receiveAll(call(api, ctx, request))
 		return err
 	})
 	return entries, err
 }
-
-// readRows reads a list by RowService. slimctl uses upstream's API instead, and so does slim-cp at a
-// replica that is not upgraded yet, which sets lacksRows.
-func (t *commandTree) readRows(command *cobra.Command, action string, own, upstream func(context.Context, client) error) error {
-	return t.connect(command, 0, action, func(ctx context.Context, c client) error {
-		if t.vocabulary.isSlimCP {
-			err := own(ctx, c)
-			if t.lacksRows = status.Code(err) == codes.Unimplemented; !t.lacksRows {
-				return err
-			}
-		}
-		return upstream(ctx, c)
-	})
-}
-
-// receiveEach blocks until it has read a stream to its end, and passes each entry to add. If err, the error
-// of opening the stream, is not nil, it reads nothing.
-func receiveEach[T any](stream grpc.ServerStreamingClient[T], err error, add func(*T)) error {
-	if err == nil {
-		err = receive(stream, func(entry *T) error {
-			add(entry)
-			return nil
-		})
-	}
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return err
-}
-
-// receiveAll is receiveEach that returns the entries.
-func receiveAll[T any](stream grpc.ServerStreamingClient[T], err error) (entries []*T, _ error) {
-	if err := receiveEach(stream, err, func(entry *T) { entries = append(entries, entry) }); err != nil {
-		return nil, err
-	}
-	return entries, nil
-}
-
-// statsObserver is a gRPC stats.Handler that passes each RPC event of a connection to a function.
-type statsObserver func(stats.RPCStats)
-
-// HandleRPC implements stats.Handler.
-func (o statsObserver) HandleRPC(_ context.Context, event stats.RPCStats) {
-	o(event)
-}
-
-// TagRPC implements stats.Handler.
-func (statsObserver) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
-
-// TagConn implements stats.Handler.
-func (statsObserver) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
-
-// HandleConn implements stats.Handler.
-func (statsObserver) HandleConn(context.Context, stats.ConnStats) {}

@@ -48,7 +48,7 @@ func NewConfigCommand() *cobra.Command {
 		})
 	}
 	command := nounCommand(&cobra.Command{Use: "config", Short: "Show and change the client configuration file"}, list, set)
-	addExamples(command, Slimctl.examples())
+	addExamples(command, slimctlExamples)
 	return command
 }
 
@@ -96,7 +96,7 @@ func clientSettings() []clientSetting {
 // a flag or an environment variable gave the path.
 func settingsPath(command *cobra.Command) (path string, named bool) {
 	path, _ = command.Flags().GetString(configFlag) // If the command has no such flag, path is empty.
-	path = cmp.Or(path, os.Getenv(Slimctl.vocabulary().configVariable))
+	path = cmp.Or(path, os.Getenv(slimctlProgram.EnvVariable(configFlag)))
 	return dial.ClientFilePath(path), path != ""
 }
 

@@ -16,9 +16,16 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func (t *commandTree) clusterStatusCommand() *cobra.Command {
-	var wait, exitCode bool
-	var expected uint
+// clusterCheck is "cluster status".
+type clusterCheck struct {
+	client           *Client
+	printer          *Printer
+	wait, exitCode   bool
+	expectedReplicas uint
+}
+
+func clusterStatusCommand(c *Client, printer *Printer) *cobra.Command {
+	s := &clusterCheck{client: c, printer: printer}
 	command := &cobra.Command{
 		Use:     "status",
 		Aliases: []string{"members", "list", "ls"},
@@ -30,35 +37,38 @@ func (t *commandTree) clusterStatusCommand() *cobra.Command {
 			"Exit codes: 0 whatever the answer says; with --wait or --exit-code 4 if nobody leads, or a replica is not healthy, not ready " +
 			"or does not vote yet. The message says which.",
 		Args: cobra.NoArgs,
-		RunE: func(command *cobra.Command, _ []string) error {
-			return t.showClusterStatus(command, wait, exitCode || wait || expected > 0, expected)
-		},
+		RunE: func(command *cobra.Command, _ []string) error { return s.run(command) },
 	}
-	command.Flags().BoolVar(&wait, "wait", false, "wait until somebody leads and every replica is healthy, ready and votes")
-	command.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 4 unless somebody leads and every replica is healthy, ready and votes")
-	command.Flags().UintVar(&expected, "expect-replicas", 0, "also need at least this `number` of members; implies --exit-code")
+	command.Flags().BoolVar(&s.wait, "wait", false, "wait until somebody leads and every replica is healthy, ready and votes")
+	command.Flags().BoolVar(&s.exitCode, "exit-code", false, "exit with 4 unless somebody leads and every replica is healthy, ready and votes")
+	command.Flags().UintVar(&s.expectedReplicas, "expect-replicas", 0, "also need at least this `number` of members; implies --exit-code")
 	return command
 }
 
-func (t *commandTree) showClusterStatus(command *cobra.Command, wait, failOnProblem bool, expected uint) error {
-	answer, _, err := pollServers(t, command, waitTimeout(wait), "cluster status", func(ctx context.Context, c client) (*slimcppb.ClusterStatusResponse, error) {
-		answer, warnings, err := clusterStatusWithExpiry(ctx, c)
+func (s *clusterCheck) run(command *cobra.Command) error {
+	query := func(ctx context.Context, api API) (*slimcppb.ClusterStatusResponse, error) {
+		answer, warnings, err := clusterStatusWithExpiry(ctx, api)
 		if err == nil {
 			answer.Notes = append(answer.Notes, warnings...)
 		}
 		return answer, err
-	}, func(answer *slimcppb.ClusterStatusResponse) bool { return clusterProblem(answer, expected) == "" })
+	}
+	isHealthy := func(answer *slimcppb.ClusterStatusResponse) bool {
+		return clusterProblem(answer, s.expectedReplicas) == ""
+	}
+	answer, _, err := s.client.Poll(command, waitTimeout(s.wait), "cluster status", query, isHealthy)
 	if err != nil {
 		return err
 	}
 	rows.CompleteCluster(answer)
-	if t.format.isHumanReadable() || t.format == formatName {
-		err = t.print(command, t.clusterListing(answer))
+	if s.printer.Format.isHumanReadable() || s.printer.Format == formatName {
+		err = s.printer.List(command, clusterListing(s.printer, answer), ListOptions{})
 	} else {
-		err = t.printMessage(command, "", answer)
+		err = s.printer.Message(command, "", answer)
 	}
-	if problem := clusterProblem(answer, expected); err == nil && failOnProblem && problem != "" {
-		return notConverged(t.replicaIDsToNames(answer).Replace(problem))
+	failOnProblem := s.exitCode || s.wait || s.expectedReplicas > 0
+	if problem := clusterProblem(answer, s.expectedReplicas); err == nil && failOnProblem && problem != "" {
+		return notConverged(replicaIDsToNames(s.printer, answer).Replace(problem))
 	}
 	return err
 }
@@ -88,17 +98,17 @@ func clusterProblem(answer *slimcppb.ClusterStatusResponse, expected uint) strin
 	return ""
 }
 
-func (t *commandTree) clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
+func clusterListing(printer *Printer, answer *slimcppb.ClusterStatusResponse) listing {
 	list := listing{
 		columns:     "NAME REPLICA_ID ROLE HEALTH READY APPLIED LAG LAST_CONTACT VERSION SCHEMA SESSIONS ADDRESS REFUSED CERTIFICATE",
 		wideColumns: "REPLICA_ID APPLIED LAST_CONTACT SCHEMA ADDRESS", sparseColumns: "REFUSED CERTIFICATE",
-		heading: t.clusterHeading(answer),
+		heading: clusterHeading(printer, answer),
 	}
-	replicas, names := answer.GetReplicas(), t.replicaIDsToNames(answer)
+	replicas, names := answer.GetReplicas(), replicaIDsToNames(printer, answer)
 	slices.SortStableFunc(replicas, func(a, b *slimcppb.ReplicaStatus) int { return cmp.Compare(a.GetName(), b.GetName()) })
 	for _, replica := range replicas {
 		added := list.add(replica, replicaRow(replica)...)
-		if sharesName(replica, replicas) && t.format == formatTable {
+		if sharesName(replica, replicas) && printer.Format == formatTable {
 			added.rows[0][0] = replica.GetReplicaId() // Commands need the id if two members share a name.
 		}
 		if !replica.GetHealthy() && replica.GetProblem() != "" {
@@ -109,24 +119,24 @@ func (t *commandTree) clusterListing(answer *slimcppb.ClusterStatusResponse) lis
 	return list
 }
 
-func (t *commandTree) clusterHeading(answer *slimcppb.ClusterStatusResponse) string {
-	notes, names := "", t.replicaIDsToNames(answer)
+func clusterHeading(printer *Printer, answer *slimcppb.ClusterStatusResponse) string {
+	notes, names := "", replicaIDsToNames(printer, answer)
 	for _, note := range answer.GetNotes() {
 		notes += "\n" + printable(names.Replace(note))
 	}
 	if len(answer.GetReplicas()) == 0 {
 		advice := cmp.Or(printable(answer.GetWaiting()), `"slim-cp cluster init" makes one of it, "slim-cp cluster join HOST:PORT" has it join one`)
-		return fmt.Sprintf("Replica %s is not a member of a cluster: %s%s", t.replicaLabel(answer.GetReplicaId()), advice, notes)
+		return fmt.Sprintf("Replica %s is not a member of a cluster: %s%s", replicaLabel(printer, answer.GetReplicaId()), advice, notes)
 	}
-	leader := "leader: " + t.replicaLabel(answer.GetLeaderId())
+	leader := "leader: " + replicaLabel(printer, answer.GetLeaderId())
 	switch at := slices.IndexFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetReplicaId() == answer.GetLeaderId() }); {
 	case answer.GetLeaderId() == "":
 		leader = "no leader"
 	case at >= 0 && !rows.HasAnswered(answer.GetReplicas()[at]):
 		leader += ", which does not answer"
 	}
-	heading := t.onlyWide("cluster: %s\n", orAbsent(answer.GetClusterId())) + fmt.Sprintf("%s\nfailure tolerance: %d", leader, answer.GetFailureTolerance()) +
-		t.onlyWide("\nterm: %d, generation: %d, index: %d, schema: %d", answer.GetTerm(), answer.GetGeneration(), answer.GetIndex(), answer.GetSchema())
+	heading := printer.OnlyWide("cluster: %s\n", orAbsent(answer.GetClusterId())) + fmt.Sprintf("%s\nfailure tolerance: %d", leader, answer.GetFailureTolerance()) +
+		printer.OnlyWide("\nterm: %d, generation: %d, index: %d, schema: %d", answer.GetTerm(), answer.GetGeneration(), answer.GetIndex(), answer.GetSchema())
 	heading += notes
 	if ahead, behind := splitBySchema(answer, answer.GetSchema()); len(ahead) > 0 && len(behind) == 0 && knowsActiveSchema(answer) {
 		heading += "\nAll replicas are upgraded: \"cluster finalize-upgrade\" activates what is new, and ends the way back."
@@ -143,18 +153,18 @@ func knowsActiveSchema(answer *slimcppb.ClusterStatusResponse) bool {
 }
 
 // replicaLabel returns the name of a replica, or with -o wide its id.
-func (t *commandTree) replicaLabel(id string) string {
-	return cmp.Or(t.onlyWide("%s", id), fsm.ReplicaName(id))
+func replicaLabel(printer *Printer, id string) string {
+	return cmp.Or(printer.OnlyWide("%s", id), fsm.ReplicaName(id))
 }
 
 // replicaIDsToNames returns a Replacer that turns replica ids in a server's text into the names that
 // the default table shows. It replaces nothing in other formats, and keeps the ids of members that
 // share a name. The answer may be nil.
-func (t *commandTree) replicaIDsToNames(answer *slimcppb.ClusterStatusResponse) *strings.Replacer {
+func replicaIDsToNames(printer *Printer, answer *slimcppb.ClusterStatusResponse) *strings.Replacer {
 	var pairs []string
 	replicas := answer.GetReplicas()
 	for _, replica := range replicas {
-		if t.format == formatTable && replica.GetReplicaId() != "" && !sharesName(replica, replicas) {
+		if printer.Format == formatTable && replica.GetReplicaId() != "" && !sharesName(replica, replicas) {
 			pairs = append(pairs, replica.GetReplicaId(), replica.GetName())
 		}
 	}

@@ -55,32 +55,42 @@ func completeWith(fetch candidateFunc) cobra.CompletionFunc {
 	}
 }
 
-func (t *commandTree) nodeNames(command *cobra.Command, _ string) []string {
-	nodes, _ := t.fetchNodes(command, "list nodes")
-	return mapSlice(nodes, (*controlplanepb.NodeEntry).GetId)
+func nodeNames(c *Client) candidateFunc {
+	return func(command *cobra.Command, _ string) []string {
+		nodes, _ := fetchNodes(c, command, "list nodes")
+		return mapSlice(nodes, (*controlplanepb.NodeEntry).GetId)
+	}
 }
 
-func (t *commandTree) groupNames(command *cobra.Command, _ string) []string {
-	groups, _ := t.fetchGroups(command, "list groups", domainNoun())
-	return mapSlice(groups, (*controlplanepb.DomainEntry).GetDomainName)
+func groupNames(c *Client) candidateFunc {
+	return func(command *cobra.Command, _ string) []string {
+		groups, _ := fetchGroups(c, command, "list groups", domainNoun())
+		return mapSlice(groups, (*controlplanepb.DomainEntry).GetDomainName)
+	}
 }
 
 // serviceNames returns the announced names without their instance ids, for shell completion.
-func (t *commandTree) serviceNames(command *cobra.Command, prefix string) []string {
-	names, _ := t.fetchNames(command, &slimcppb.ListNamesRequest{Prefix: prefix, Limit: maxCompletions})
-	return mapSlice(names, func(name *slimcppb.NameInfo) string {
-		return name.GetName()[:max(0, strings.LastIndexByte(name.GetName(), '/'))]
-	})
+func serviceNames(c *Client) candidateFunc {
+	return func(command *cobra.Command, prefix string) []string {
+		names, _ := fetchNames(c, command, &slimcppb.ListNamesRequest{Prefix: prefix, Limit: maxCompletions})
+		return mapSlice(names, func(name *slimcppb.NameInfo) string {
+			return name.GetName()[:max(0, strings.LastIndexByte(name.GetName(), '/'))]
+		})
+	}
 }
 
-func (t *commandTree) segmentNames(command *cobra.Command, _ string) []string {
-	segments, _ := t.fetchSegments(command)
-	return mapSlice(segments, (*controlplanepb.SegmentEntry).GetName)
+func segmentNames(c *Client) candidateFunc {
+	return func(command *cobra.Command, _ string) []string {
+		segments, _ := fetchSegments(c, command)
+		return mapSlice(segments, (*controlplanepb.SegmentEntry).GetName)
+	}
 }
 
-func (t *commandTree) replicaNames(command *cobra.Command, _ string) []string {
-	answer, _ := t.clusterStatus(command, "cluster status")
-	return mapSlice(answer.GetReplicas(), (*slimcppb.ReplicaStatus).GetName)
+func replicaNames(c *Client) candidateFunc {
+	return func(command *cobra.Command, _ string) []string {
+		answer, _ := clusterStatus(c, command, "cluster status")
+		return mapSlice(answer.GetReplicas(), (*slimcppb.ReplicaStatus).GetName)
+	}
 }
 
 func contextNames(_ *cobra.Command, _ string) []string {

@@ -18,7 +18,7 @@ import (
 
 // replicaConfigCommand builds "slim-cp config", which generates and checks the files of replicas. By
 // contrast, "slimctl config" manages the client's own file.
-func (t *commandTree) replicaConfigCommand() *cobra.Command {
+func replicaConfigCommand(printer *Printer) *cobra.Command {
 	var strict bool
 	var file string
 	check := &cobra.Command{
@@ -35,9 +35,9 @@ func (t *commandTree) replicaConfigCommand() *cobra.Command {
 	addFileArgument(check, &file)
 	check.Flags().BoolVar(&strict, "strict", false, "fail on warnings too")
 	explain := verbCommand("explain [KEY]", "Show the meaning and default of a key, or of all keys in a section", func(command *cobra.Command, args []string) error {
-		return t.explainKey(command, strings.Join(args, ""))
+		return explainKey(printer, command, strings.Join(args, ""))
 	}, configKeyNames)
-	return nounCommand(&cobra.Command{Use: "config", Short: `Write the files of a cluster ("config generate"), and check them`}, check, explain, t.generateCommand())
+	return nounCommand(&cobra.Command{Use: "config", Short: `Write the files of a cluster ("config generate"), and check them`}, check, explain, generateCommand())
 }
 
 // addFileArgument lets a command take a configuration file as its argument, by --config, or by -f as kubectl does.
@@ -111,7 +111,7 @@ func checkConfig(command *cobra.Command, path string, strict bool) error {
 	return fmt.Errorf("%s has %s and %s", path, countText(len(problems)-warnings, "error"), countText(warnings, "warning"))
 }
 
-func (t *commandTree) explainKey(command *cobra.Command, path string) error {
+func explainKey(printer *Printer, command *cobra.Command, path string) error {
 	keys, err := config.Explain(path)
 	if err != nil {
 		return err
@@ -124,7 +124,7 @@ func (t *commandTree) explainKey(command *cobra.Command, path string) error {
 		names = append(names, key.Name)
 		documents = append(documents, map[string]any{"name": key.Name, "default": byDefault, "meaning": meaning})
 	}
-	return Print(command, t.displayText(command.OutOrStdout(), strings.Join(paragraphs, "\n")), map[string]any{"keys": documents}, names...)
+	return Print(command, printer.DisplayText(command.OutOrStdout(), strings.Join(paragraphs, "\n")), map[string]any{"keys": documents}, names...)
 }
 
 var (

@@ -9,16 +9,15 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-func (t *commandTree) connectionCommand() *cobra.Command {
-	var nodeID string
-	list := listCommand("List the connections that a node has now", func(command *cobra.Command) error {
-		return t.listConnections(command, nodeID)
-	})
-	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "id of the node to ask")
-	// The flag was defined just above; the only error is that it does not exist.
-	_ = list.MarkFlagRequired(nodeIDFlag)
-	completeFlag(list, nodeIDFlag, completeWith(t.nodeNames))
-	t.addSortFlag(list, connectionListing())
+func connectionCommand(c *Client, printer *Printer) *cobra.Command {
+	l := newLister(c, printer)
+	list := connectionListCommand(l)
+	l.addSortFlag(list, connectionListing())
+	l.addWatchFlag(list) // The list has no --stale, since it queries a node and not the replicated state.
+	return connectionNoun(list)
+}
+
+func connectionNoun(list *cobra.Command) *cobra.Command {
 	return nounCommand(&cobra.Command{
 		Use:     "connection",
 		Aliases: []string{"conn"},
@@ -26,12 +25,24 @@ func (t *commandTree) connectionCommand() *cobra.Command {
 	}, list)
 }
 
+func connectionListCommand(l *lister) *cobra.Command {
+	var nodeID string
+	list := listCommand("List the connections that a node has now", func(command *cobra.Command) error {
+		return listConnections(l, command, nodeID)
+	})
+	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "id of the node to ask")
+	// The flag was defined just above; the only error is that it does not exist.
+	_ = list.MarkFlagRequired(nodeIDFlag)
+	completeFlag(list, nodeIDFlag, completeWith(nodeNames(l.client)))
+	return list
+}
+
 func connectionListing() listing {
 	return listing{documentKey: "connections", columns: "CONN_ID TYPE DIRECTION ENDPOINT LINK_ID CONFIG", wideColumns: "LINK_ID CONFIG", upstreamWideColumns: "CONFIG"}
 }
 
-func (t *commandTree) listConnections(command *cobra.Command, nodeID string) error {
-	answer, err := fetch(t, command, "list connections of "+nodeID, &controlplanepb.Node{Id: nodeID}, client.ListConnections)
+func listConnections(l *lister, command *cobra.Command, nodeID string) error {
+	answer, err := l.client.Fetch(command, "list connections of "+nodeID, &controlplanepb.Node{Id: nodeID}, API.ListConnections)
 	if err != nil {
 		return err
 	}
@@ -39,9 +50,9 @@ func (t *commandTree) listConnections(command *cobra.Command, nodeID string) err
 	list.heading = "Connections for node: " + nodeID + "\n" + countText(len(answer.GetEntries()), "connection")
 	for _, connection := range answer.GetEntries() {
 		list.add(connection, strconv.FormatUint(connection.GetId(), 10), connectionType(connection.GetConnectionType()), connectionDirection(connection.GetDirection()),
-			connectionEndpoint(connection), t.orAbsent(optionalText(connection.LinkId)), orAbsent(connection.GetConfigData()))
+			connectionEndpoint(connection), l.printer.OptionalCell(optionalText(connection.LinkId)), orAbsent(connection.GetConfigData()))
 	}
-	return t.print(command, list)
+	return l.print(command, list)
 }
 
 // connectionEndpoint names the remote end of a connection: "APP" for an application, or else the remote

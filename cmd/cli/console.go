@@ -24,10 +24,10 @@ type consoleOptions struct {
 	noBrowser      bool
 }
 
-func (t *commandTree) consoleCommand() *cobra.Command {
+func consoleCommand(c *Client) *cobra.Command {
 	var options consoleOptions
 	command := verbCommand("console", "Open the web console in a browser, with the credentials of the context",
-		func(command *cobra.Command, _ []string) error { return t.serveConsole(command, options) })
+		func(command *cobra.Command, _ []string) error { return serveConsole(c, command, options) })
 	command.Annotations = map[string]string{needsPortAnnotation: ""}
 	command.Long = "Serve the web console on 127.0.0.1 until Ctrl-C, and open it in a browser (environment BROWSER). " +
 		"The command asks the replicas' admin listeners with the credentials of the context, so the browser needs no certificate. " +
@@ -41,16 +41,16 @@ func (t *commandTree) consoleCommand() *cobra.Command {
 	return command
 }
 
-func (t *commandTree) serveConsole(command *cobra.Command, options consoleOptions) error {
-	replicas := consoleproxy.NewReplicas(func() ([]dial.Endpoint, error) { return t.adminEndpoints(command, options.adminAddresses) })
-	ctx, cancel := t.fileReadContext(command)
+func serveConsole(c *Client, command *cobra.Command, options consoleOptions) error {
+	replicas := consoleproxy.NewReplicas(func() ([]dial.Endpoint, error) { return adminEndpoints(c, command, options.adminAddresses) })
+	ctx, cancel := c.FileReadContext(command)
 	defer cancel()
 	asked, err := replicas.Check(ctx)
 	if errors.Is(err, consoleproxy.ErrUnavailable) && !command.Flags().Changed("admin") {
 		err = fmt.Errorf("%w; if the admin listeners have other addresses, name them with --admin", err)
 	}
 	if err != nil {
-		if servers, _ := t.endpoints(command); len(servers) > 0 { // If there are no servers, err already explains why.
+		if servers, _ := c.Endpoints(command); len(servers) > 0 { // If there are no servers, err already explains why.
 			err = fmt.Errorf("%w%s", err, servers[0].expiredCertificateNote())
 		}
 		return fmt.Errorf("open the console: %w", err)
@@ -73,13 +73,13 @@ func (t *commandTree) serveConsole(command *cobra.Command, options consoleOption
 
 // adminEndpoints parses a comma-separated list of admin listeners, and returns them with the
 // credentials of the command's servers.
-func (t *commandTree) adminEndpoints(command *cobra.Command, list string) ([]dial.Endpoint, error) {
-	servers, err := t.endpoints(command)
+func adminEndpoints(c *Client, command *cobra.Command, list string) ([]dial.Endpoint, error) {
+	servers, err := c.Endpoints(command)
 	if err != nil {
 		return nil, err
 	}
-	if t.dev.consoleURL != "" && !command.Flags().Changed("admin") {
-		list = strings.TrimSuffix(t.dev.consoleURL, "/console/")
+	if c.DevConsoleURL() != "" && !command.Flags().Changed("admin") {
+		list = strings.TrimSuffix(c.DevConsoleURL(), "/console/")
 	}
 	var all []dial.Endpoint
 	for _, text := range splitServers(list) {

@@ -23,13 +23,13 @@ func TestAdminListenersOfTheConsole(t *testing.T) {
 		{"cp-1:50051", "cp-1", "wrong usage"},
 		{"cp-1:50051", ":0", "wrong usage"},
 	} {
-		commands, command := &commandTree{vocabulary: SlimCP.vocabulary()}, &cobra.Command{}
+		caller, command := NewClient(slimCPProgram, DefaultServer), &cobra.Command{}
 		command.SetContext(t.Context())
-		commands.connection.define(command.Flags(), commands.vocabulary, DefaultServer)
+		caller.AddFlags(command.Flags())
 		if err := command.Flags().Set(serverFlag, c.servers); err != nil {
 			t.Fatal(err)
 		}
-		endpoints, err := commands.adminEndpoints(command, c.admin)
+		endpoints, err := adminEndpoints(caller, command, c.admin)
 		var got []string
 		for _, each := range endpoints {
 			if each.TLS != nil {

@@ -13,15 +13,18 @@ import (
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
-func (t *commandTree) contextCommand() *cobra.Command {
-	use := verbCommand("use NAME", "Make a context the current one", t.useContext, contextNames)
+func contextCommand(printer *Printer) *cobra.Command {
+	use := verbCommand("use NAME", "Make a context the current one", useContext, contextNames)
+	list := listCommand("List the contexts, without their passwords", func(command *cobra.Command) error {
+		return listContexts(printer, command)
+	})
 	remove := removeCommand("NAME", "Remove a context", removeContext, contextNames)
 	return nounCommand(&cobra.Command{
 		Use:   "context",
 		Short: "Saved addresses and credentials of clusters",
 		Long: "A context holds the addresses and credentials of a cluster. Commands use the one that --context names, or else the current one.\n\n" +
 			"Contexts are kept in slim-cp/contexts.yaml in the user's configuration directory (~/.config), or in the file that " + contextsVariable + " names.",
-	}, addContextCommand(), use, listCommand("List the contexts, without their passwords", t.listContexts), remove)
+	}, addContextCommand(), use, list, remove)
 }
 
 func addContextCommand() *cobra.Command {
@@ -92,7 +95,7 @@ func addContext(command *cobra.Command, name string, saved savedContext) error {
 	return printContext(command, name, outcome, changed)
 }
 
-func (t *commandTree) useContext(command *cobra.Command, args []string) error {
+func useContext(command *cobra.Command, args []string) error {
 	name := args[0]
 	changed, err := changeContexts(command.Context(), func(file *contextsFile) error {
 		file.Current = name
@@ -103,7 +106,7 @@ func (t *commandTree) useContext(command *cobra.Command, args []string) error {
 		return err
 	}
 	for _, flag := range []string{contextFlag, serverFlag} {
-		if set := envVariable(t.vocabulary, flag); os.Getenv(set) != "" {
+		if set := slimCPProgram.EnvVariable(flag); os.Getenv(set) != "" {
 			fmt.Fprintf(command.ErrOrStderr(), "Warning: %s is set, and overrides the current context\n", set)
 		}
 	}
@@ -130,7 +133,7 @@ func printContext(command *cobra.Command, name, outcome string, changed bool) er
 	return Print(command, fmt.Sprintf("Context '%s' %s\n", name, outcome), map[string]any{"name": name, "changed": changed}, name)
 }
 
-func (t *commandTree) listContexts(command *cobra.Command) error {
+func listContexts(printer *Printer, command *cobra.Command) error {
 	file, err := readContexts()
 	if err != nil {
 		return err
@@ -164,5 +167,5 @@ func (t *commandTree) listContexts(command *cobra.Command) error {
 			name, mark, servers, user, saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile, program, saved.TLS.ServerName,
 		}, orAbsent)...)
 	}
-	return t.print(command, list)
+	return printer.List(command, list, ListOptions{})
 }

@@ -26,41 +26,49 @@ type devFallback struct {
 	commandChangesState bool
 }
 
-// endpoints returns the servers that a command connects to: the configured ones, or else the socket of
+// Endpoints returns the servers that a command connects to: the configured ones, or else the socket of
 // this machine's replica, or else the default server. If the default server refuses connections and a dev
 // cluster runs, it returns that cluster's replicas.
-func (t *commandTree) endpoints(command *cobra.Command) ([]endpoint, error) {
-	t.connection.tokenProgram = cmp.Or(t.connection.tokenProgram, &tokenProgram{})
-	endpoints, err := t.connection.resolve(command.Context(), command.Flags(), t.vocabulary, t.defaultServer)
+func (c *Client) Endpoints(command *cobra.Command) ([]endpoint, error) {
+	c.flags.tokenProgram = cmp.Or(c.flags.tokenProgram, &tokenProgram{})
+	endpoints, err := c.flags.resolve(command.Context(), command.Flags(), c.program, c.defaultServer)
 	if err != nil {
 		return nil, err
 	}
-	if !t.warnedOfFiles {
-		t.warnedOfFiles = true
+	if !c.warnedOfFiles {
+		c.warnedOfFiles = true
 		warn(command, endpoints[0].warnings...)
 	}
-	if _, needsPort := command.Annotations[needsPortAnnotation]; t.vocabulary.isSlimCP && t.defaultServer == DefaultServer && !needsPort {
+	_, needsPort := command.Annotations[needsPortAnnotation]
+	if c.program.triesLocalSocket && c.defaultServer == DefaultServer && !needsPort {
 		endpoints[0] = tryLocalSocket(command.Context(), endpoints[0])
 	}
-	t.dev.once.Do(func() {
+	c.dev.once.Do(func() {
 		if cluster, found := findDevCluster(command.Context(), endpoints[0]); found {
-			t.dev.servers, t.dev.consoleURL = cluster.Servers(), cluster.ConsoleURL
-			t.dev.notice = fmt.Sprintf("Using the dev cluster on port %d, since no server is set and %s refuses\n", cluster.Port, endpoints[0].Address)
+			c.dev.servers, c.dev.consoleURL = cluster.Servers(), cluster.ConsoleURL
+			c.dev.notice = fmt.Sprintf("Using the dev cluster on port %d, since no server is set and %s refuses\n", cluster.Port, endpoints[0].Address)
 		}
 	})
-	if t.dev.servers == nil {
+	if c.dev.servers == nil {
 		return endpoints, nil
 	}
-	if t.dev.commandChangesState || t.format == formatWide {
-		fmt.Fprint(command.ErrOrStderr(), t.dev.notice)
-		t.dev.notice = ""
+	if c.dev.commandChangesState || formatOf(command) == formatWide {
+		fmt.Fprint(command.ErrOrStderr(), c.dev.notice)
+		c.dev.notice = ""
 	}
-	return mapSlice(t.dev.servers, func(address string) endpoint {
+	return mapSlice(c.dev.servers, func(address string) endpoint {
 		replica := endpoints[0]
 		replica.Address, replica.Authorization = address, "" // The user's credentials are meant for another control plane, not the dev cluster.
 		return replica
 	}), nil
 }
+
+// ExpectChange marks the command as one that changes state, so that the user is told if a dev cluster gets
+// the change. Submit does so by itself.
+func (c *Client) ExpectChange() { c.dev.commandChangesState = true }
+
+// DevConsoleURL returns the address of the web console of the dev cluster that Endpoints has chosen, or "".
+func (c *Client) DevConsoleURL() string { return c.dev.consoleURL }
 
 // findDevCluster returns a running dev cluster to use in place of the endpoint. It does so only for the
 // default endpoint without TLS, and only if that endpoint refuses connections. It never does so in place
@@ -84,9 +92,9 @@ func findDevCluster(ctx context.Context, usual endpoint) (devsocket.Cluster, boo
 // or 0 if they would use no dev cluster.
 func DevPort(ctx context.Context) int {
 	var connection connectionFlags
-	flags, v := pflag.NewFlagSet("", pflag.ContinueOnError), SlimCP.vocabulary()
-	connection.define(flags, v, DefaultServer)
-	if endpoints, err := connection.resolve(ctx, flags, v, DefaultServer); err == nil {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	connection.define(flags, slimCPProgram, DefaultServer)
+	if endpoints, err := connection.resolve(ctx, flags, slimCPProgram, DefaultServer); err == nil {
 		if cluster, found := findDevCluster(ctx, tryLocalSocket(ctx, endpoints[0])); found {
 			return cluster.Port
 		}

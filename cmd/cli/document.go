@@ -36,17 +36,6 @@ type extended struct {
 	keys    map[string]any
 }
 
-// withRow returns a row's entry with the row's other fields as further keys, or only the entry for slimctl
-// and if the replica has sent no rows.
-func (t *commandTree) withRow(entry, row proto.Message) any {
-	if !t.vocabulary.isSlimCP || t.lacksRows || t.format.isHumanReadable() {
-		return entry
-	}
-	keys := map[string]any{}
-	addFields(keys, row.ProtoReflect(), "entry")
-	return extended{entry, keys}
-}
-
 // document converts a message or an extended one to the value that encode writes in this format. Any other
 // value is a document already.
 func (f format) document(value any) any {
@@ -169,4 +158,11 @@ func shortName(enum protoreflect.EnumDescriptor, number protoreflect.EnumNumber)
 		rest, prefix = after, prefix[len(word):]
 	}
 	return rest
+}
+
+// ExtendByRow returns a row's entry with the row's other fields as further keys.
+func ExtendByRow(entry, row proto.Message) extended {
+	keys := map[string]any{}
+	addFields(keys, row.ProtoReflect(), "entry")
+	return extended{entry, keys}
 }

@@ -16,22 +16,17 @@ import (
 // drainWait is the default timeout of "node drain".
 const drainWait = 10 * time.Minute
 
-func (t *commandTree) drainCommand() *cobra.Command {
-	var detach bool
-	command := t.nodeIDCommand("drain", "Move a node's links to its peers, or a hub's routes to another hub, so that it can be stopped", func(command *cobra.Command, id string) error {
-		answer, err := submit(t, command, "drain node", &slimcppb.DrainNodeRequest{NodeId: id}, client.DrainNode)
-		switch {
-		case err != nil:
-			return err
-		case detach:
-			return t.printMessage(command, fmt.Sprintf("Node %s is being drained; \"node show\" tells how far\n", printable(id)), answer, id)
-		}
-		info, err := t.awaitDrain(command, id)
-		if err != nil {
-			return fmt.Errorf("%w (the drain goes on)", err)
-		}
-		return t.printDrain(command, info)
-	})
+// nodeDrain is "node drain".
+type nodeDrain struct {
+	client  *Client
+	printer *Printer
+	detach  bool
+}
+
+func drainCommand(c *Client, printer *Printer) *cobra.Command {
+	d := &nodeDrain{client: c, printer: printer}
+	const short = "Move a node's links to its peers, or a hub's routes to another hub, so that it can be stopped"
+	command := nodeIDCommand(c, "drain", short, d.run)
 	command.Long = command.Short + ".\n\n" +
 		"The links move one at a time, and the node gets no new ones while a peer can take them. Its applications keep their names. " +
 		"A hub whose nodes are all drained keeps its links, and routes lead around it wherever they can. " +
@@ -40,19 +35,34 @@ func (t *commandTree) drainCommand() *cobra.Command {
 		"It says why if a link must stay, or if a stop would separate groups or lose a service. --" + timeoutFlag + " limits the wait (10m if it is not given); " +
 		"neither its end nor Ctrl-C stops the drain.\n\n" +
 		"Exit codes: 0 the node can stop, 1 failed or no answer, 2 usage, 3 the outcome is not known, 4 it is still needed."
-	command.Flags().BoolVar(&detach, "detach", false, "return at once, without waiting for the links")
+	command.Flags().BoolVar(&d.detach, "detach", false, "return at once, without waiting for the links")
 	return command
 }
 
-// awaitDrain polls a draining node until none of its links is left to move, or until the timeout. It
+func (d *nodeDrain) run(command *cobra.Command, id string) error {
+	answer, err := d.client.Submit(command, "drain node", &slimcppb.DrainNodeRequest{NodeId: id}, API.DrainNode)
+	switch {
+	case err != nil:
+		return err
+	case d.detach:
+		return d.printer.Message(command, fmt.Sprintf("Node %s is being drained; \"node show\" tells how far\n", printable(id)), withChanged(d.client, answer), id)
+	}
+	info, err := d.await(command, id)
+	if err != nil {
+		return fmt.Errorf("%w (the drain goes on)", err)
+	}
+	return d.print(command, info)
+}
+
+// await polls a draining node until none of its links is left to move, or until the timeout. It
 // returns the node's last state.
-func (t *commandTree) awaitDrain(command *cobra.Command, id string) (info *slimcppb.NodeInfo, err error) {
+func (d *nodeDrain) await(command *cobra.Command, id string) (info *slimcppb.NodeInfo, err error) {
 	var left, most atomic.Uint64
 	defer showProgress(command, func() string {
 		return fmt.Sprintf("Draining: %d of %d links moved", most.Load()-min(left.Load(), most.Load()), most.Load())
 	})()
-	info, _, err = pollServers(t, command, drainWait, "wait for the drain", func(ctx context.Context, c client) (*slimcppb.NodeInfo, error) {
-		info, err := c.GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
+	info, _, err = d.client.Poll(command, drainWait, "wait for the drain", func(ctx context.Context, api API) (*slimcppb.NodeInfo, error) {
+		info, err := api.GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
 		if err == nil {
 			left.Store(info.GetDrain().GetMoving())
 			most.Store(max(most.Load(), left.Load()))
@@ -62,10 +72,10 @@ func (t *commandTree) awaitDrain(command *cobra.Command, id string) (info *slimc
 	return info, err
 }
 
-func (t *commandTree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error {
+func (d *nodeDrain) print(command *cobra.Command, info *slimcppb.NodeInfo) error {
 	drain, id := info.GetDrain(), info.GetNodeId()
 	if drain.GetBypassed() {
-		return t.printBypass(command, info)
+		return d.printBypass(command, info)
 	}
 	var lines []string
 	if harm := drain.GetHarm(); harm != "" {
@@ -86,13 +96,13 @@ func (t *commandTree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo
 	case drain.GetStaying() > 0:
 		problem = countText(int(drain.GetStaying()), "link") + " must stay"
 	default:
-		return t.printVerdict(command, true, "Node "+id+" is drained: no link is left", append(lines, remainingNamesNote(info)...), info, id)
+		return d.printer.Verdict(command, true, "Node "+id+" is drained: no link is left", append(lines, remainingNamesNote(info)...), withChanged(d.client, info), id)
 	}
-	return cmp.Or(t.printVerdict(command, false, "Node "+id+" is still a gateway", lines, info, id), notConverged(problem))
+	return cmp.Or(d.printer.Verdict(command, false, "Node "+id+" is still a gateway", lines, withChanged(d.client, info), id), notConverged(problem))
 }
 
 // printBypass prints the result of draining a hub that keeps its links while routes lead around it.
-func (t *commandTree) printBypass(command *cobra.Command, info *slimcppb.NodeInfo) error {
+func (d *nodeDrain) printBypass(command *cobra.Command, info *slimcppb.NodeInfo) error {
 	drain, id := info.GetDrain(), info.GetNodeId()
 	var problem string
 	switch {
@@ -101,10 +111,10 @@ func (t *commandTree) printBypass(command *cobra.Command, info *slimcppb.NodeInf
 	case drain.GetHarm() != "":
 		problem = "the node is still needed"
 	default:
-		return t.printVerdict(command, true, "Node "+id+" is drained: routes lead around it", remainingNamesNote(info), info, id)
+		return d.printer.Verdict(command, true, "Node "+id+" is drained: routes lead around it", remainingNamesNote(info), withChanged(d.client, info), id)
 	}
 	lines := filterSlice([]string{drain.GetWaitsFor(), drain.GetHarm()}, func(line string) bool { return line != "" })
-	return cmp.Or(t.printVerdict(command, false, "Node "+id+" cannot stop yet", lines, info, id), notConverged(problem))
+	return cmp.Or(d.printer.Verdict(command, false, "Node "+id+" cannot stop yet", lines, withChanged(d.client, info), id), notConverged(problem))
 }
 
 func remainingNamesNote(info *slimcppb.NodeInfo) []string {
@@ -114,9 +124,9 @@ func remainingNamesNote(info *slimcppb.NodeInfo) []string {
 	return []string{"its applications still announce " + countText(int(info.GetNameCount()), "name") + ", which go when it stops; until then they also get new sessions"}
 }
 
-func (t *commandTree) undrainCommand() *cobra.Command {
-	return t.nodeIDCommand("undrain", "Let a node that is drained or held down get new links and routes again; no link moves back", func(command *cobra.Command, id string) error {
-		answer, err := submit(t, command, "undrain node", &slimcppb.UndrainNodeRequest{NodeId: id}, client.UndrainNode)
+func undrainCommand(c *Client, printer *Printer) *cobra.Command {
+	return nodeIDCommand(c, "undrain", "Let a node that is drained or held down get new links and routes again; no link moves back", func(command *cobra.Command, id string) error {
+		answer, err := c.Submit(command, "undrain node", &slimcppb.UndrainNodeRequest{NodeId: id}, API.UndrainNode)
 		if err != nil {
 			return err
 		}
@@ -124,31 +134,31 @@ func (t *commandTree) undrainCommand() *cobra.Command {
 		if !answer.GetChanged() {
 			result = " is not drained"
 		}
-		return t.printMessage(command, indented("Node "+id+result, nil), answer, id)
+		return printer.Message(command, indented("Node "+id+result, nil), withChanged(c, answer), id)
 	})
 }
 
-func (t *commandTree) forgetNodeCommand() *cobra.Command {
-	return t.nodeIDCommand("forget", "Drop the record of a node that will not return", func(command *cobra.Command, id string) error {
-		return submitAndPrint(t, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, client.ForgetNode, "Node "+id+" forgotten", id)
+func forgetNodeCommand(c *Client, printer *Printer) *cobra.Command {
+	return nodeIDCommand(c, "forget", "Drop the record of a node that will not return", func(command *cobra.Command, id string) error {
+		return submitAndPrint(c, printer, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, API.ForgetNode, "Node "+id+" forgotten", id)
 	})
 }
 
-func (t *commandTree) forgetGroupCommand() *cobra.Command {
+func forgetGroupCommand(c *Client, printer *Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "forget NAME",
 		Short: "Drop the records of a group that will not return",
 		Long: "Drop the records of a group that will not return: its nodes, and its links in a topology that commands manage. " +
 			"No node of it may be connected. Its secret stays; \"group remove\" drops that.",
-		Args: namedArgs("NAME"), ValidArgsFunction: completeArgs(t.groupNames),
+		Args: namedArgs("NAME"), ValidArgsFunction: completeArgs(groupNames(c)),
 		RunE: func(command *cobra.Command, args []string) error {
-			answer, err := submit(t, command, "forget group", &slimcppb.ForgetGroupRequest{Group: args[0]}, client.ForgetGroup)
+			answer, err := c.Submit(command, "forget group", &slimcppb.ForgetGroupRequest{Group: args[0]}, API.ForgetGroup)
 			if err != nil {
 				return err
 			}
 			heading := fmt.Sprintf("Group %s forgotten, with %s and %s of the topology",
 				args[0], countText(int(answer.GetNodes()), "node"), countText(int(answer.GetTopologyLinks()), "link"))
-			return t.printMessage(command, indented(heading, answer.GetNotes()), answer, args[0])
+			return printer.Message(command, indented(heading, answer.GetNotes()), withChanged(c, answer), args[0])
 		},
 	}
 }

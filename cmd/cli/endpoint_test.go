@@ -41,7 +41,7 @@ func resolveLine(t *testing.T, line string) (endpoint, error) {
 func resolveAll(t *testing.T, line string) ([]endpoint, error) {
 	t.Helper()
 	var connection connectionFlags
-	v := Slimctl.vocabulary()
+	v := slimctlProgram
 	flags := pflag.NewFlagSet("test", pflag.ContinueOnError)
 	connection.define(flags, v, DefaultServer)
 	if err := flags.Parse(strings.Fields(line)); err != nil {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // defaultEvents is how many events are shown without --limit and --since.
@@ -21,8 +21,8 @@ func eventStates() []string {
 	return strings.Fields("CONNECTED SILENT DISCONNECTED DEPARTED LEAVING REMOVED PENDING CONNECTING APPLIED FAILED DELETED ANNOUNCED REFUSED HELD_BACK MEMBER DEMOTED ELECTED CHANGED MOVED")
 }
 
-func (t *commandTree) eventsCommand() *cobra.Command {
-	request := &slimcppb.ListEventsRequest{}
+func eventsCommand(c *Client, printer *Printer) *cobra.Command {
+	l, request := newLister(c, printer), &slimcppb.ListEventsRequest{}
 	var since string
 	var kinds []string
 	command := &cobra.Command{
@@ -38,7 +38,7 @@ func (t *commandTree) eventsCommand() *cobra.Command {
 			if since == "" && !command.Flags().Changed("limit") {
 				request.Limit = defaultEvents
 			}
-			return t.listEvents(command, request)
+			return listEvents(l, command, request)
 		},
 	}
 	flags := command.Flags()
@@ -52,11 +52,11 @@ func (t *commandTree) eventsCommand() *cobra.Command {
 	completeFlag(command, "since", cobra.FixedCompletions([]string{"10m", "1h", "1d"}, cobra.ShellCompDirectiveNoFileComp))
 	completeFlag(command, "kind", cobra.FixedCompletions(eventKinds(), cobra.ShellCompDirectiveNoFileComp))
 	completeFlag(command, "state", cobra.FixedCompletions(eventStates(), cobra.ShellCompDirectiveNoFileComp))
-	completeFlag(command, groupFlag, completeWith(t.groupNames))
-	completeFlag(command, "node", completeWith(t.nodeNames))
-	completeFlag(command, "name", completeWith(t.serviceNames))
-	t.addSortFlag(command, eventListing())
-	t.addStaleFlag(command)
+	completeFlag(command, groupFlag, completeWith(groupNames(c)))
+	completeFlag(command, "node", completeWith(nodeNames(c)))
+	completeFlag(command, "name", completeWith(serviceNames(c)))
+	l.addSortFlag(command, eventListing())
+	addStaleFlag(command)
 	return command
 }
 
@@ -91,22 +91,18 @@ func eventListing() listing {
 
 // eventRow returns the table cells of an event. It names a link by its groups and a replica by its
 // name, but with -o wide by their ids.
-func (t *commandTree) eventRow(event *slimcppb.Event) []string {
+func eventRow(printer *Printer, event *slimcppb.Event) []string {
 	id, detail := event.GetId(), event.GetDetail()
-	if groups := event.GetGroups(); event.GetKind() == slimcppb.EventKind_EVENT_KIND_LINK && len(groups) >= 2 && t.format == formatTable {
+	if groups := event.GetGroups(); event.GetKind() == slimcppb.EventKind_EVENT_KIND_LINK && len(groups) >= 2 && printer.Format == formatTable {
 		id, detail = pairText(groups[0], groups[1]), cmp.Or(detail, "an ended link's record; a newer link may be up") // Only a REMOVED event has no detail, so the default text describes a removal.
 	} else if event.GetKind() == slimcppb.EventKind_EVENT_KIND_CLUSTER {
-		id = t.replicaLabel(id)
+		id = replicaLabel(printer, id)
 	}
 	return []string{nanosText(event.GetTimeUnixNanos()), strings.ToLower(enumText(event.GetKind())), id, event.GetState(), detail}
 }
 
-func (t *commandTree) eventText(event *slimcppb.Event) string {
-	return strings.TrimSpace(strings.Join(t.eventRow(event), " "))
-}
-
-func (t *commandTree) listEvents(command *cobra.Command, request *slimcppb.ListEventsRequest) error {
-	answer, err := fetch(t, command, "list events", request, client.ListEvents)
+func listEvents(l *lister, command *cobra.Command, request *slimcppb.ListEventsRequest) error {
+	answer, err := l.client.Fetch(command, "list events", request, API.ListEvents)
 	if err != nil {
 		return err
 	}
@@ -119,12 +115,12 @@ func (t *commandTree) listEvents(command *cobra.Command, request *slimcppb.ListE
 	list.heading = countText(len(events), "event")
 	if kept := answer.GetKeptSinceUnixNanos(); kept > request.GetSinceUnixNanos() {
 		list.heading += "; this replica has kept them since " + nanosText(kept) + ", and has none from before"
-		if !t.format.isHumanReadable() {
+		if !l.printer.Format.isHumanReadable() {
 			warn(command, "this replica has no events from before "+nanosText(kept))
 		}
 	}
 	for _, event := range events {
-		list.add(event, t.eventRow(event)...).name = event.GetId()
+		list.add(event, eventRow(l.printer, event)...).name = event.GetId()
 	}
-	return t.print(command, list)
+	return l.print(command, list)
 }

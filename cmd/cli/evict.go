@@ -25,7 +25,7 @@ func (d *duration) Set(text string) error {
 
 // evictionCommands builds the subcommands "evict" and "allow" for nodes or for groups. title is "Node"
 // or "Group".
-func (t *commandTree) evictionCommands(title, argument string, known candidateFunc) []*cobra.Command {
+func evictionCommands(c *Client, printer *Printer, title, argument string, known candidateFunc) []*cobra.Command {
 	word, force := strings.ToLower(title), false
 	whom := func(name string) (group, id string) {
 		if word == "group" {
@@ -35,16 +35,16 @@ func (t *commandTree) evictionCommands(title, argument string, known candidateFu
 	}
 	evict := verbCommand("evict "+argument, "Take a "+word+"'s links, routes and names away, and keep it out", func(command *cobra.Command, args []string) error {
 		group, id := whom(args[0])
-		return submitAndPrint(t, command, "evict "+word, &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}, client.Evict, title+" "+args[0]+" evicted", args[0])
+		return submitAndPrint(c, printer, command, "evict "+word, &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}, API.Evict, title+" "+args[0]+" evicted", args[0])
 	}, known)
 	evict.Flags().BoolVar(&force, "force", false, "also if the cluster does not know the "+word+", or a restart would forget the eviction")
 	evicted := func(command *cobra.Command, _ string) []string {
-		evictions, _ := t.fetchEvictions(command)
+		evictions, _ := fetchEvictions(c, command)
 		return mapSlice(filterSlice(evictions, func(e *slimcppb.Eviction) bool { return (e.GetNodeId() == "") == (word == "group") }), evicteeName)
 	}
 	allow := verbCommand("allow "+argument, "Let an evicted "+word+" register again", func(command *cobra.Command, args []string) error {
 		group, id := whom(args[0])
-		return submitAndPrint(t, command, "allow "+word, &slimcppb.AllowRequest{Group: group, NodeId: id}, client.Allow, title+" "+args[0]+" allowed", args[0])
+		return submitAndPrint(c, printer, command, "allow "+word, &slimcppb.AllowRequest{Group: group, NodeId: id}, API.Allow, title+" "+args[0]+" allowed", args[0])
 	}, evicted)
 	return []*cobra.Command{evict, allow}
 }
@@ -53,13 +53,14 @@ func evicteeName(eviction *slimcppb.Eviction) string {
 	return cmp.Or(eviction.GetNodeId(), eviction.GetGroup())
 }
 
-func (t *commandTree) fetchEvictions(command *cobra.Command) ([]*slimcppb.Eviction, error) {
-	return fetchAll(t, command, "list evictions", &slimcppb.ListEvictionsRequest{}, client.ListEvictions)
+func fetchEvictions(c *Client, command *cobra.Command) ([]*slimcppb.Eviction, error) {
+	return c.FetchAll(command, "list evictions", &slimcppb.ListEvictionsRequest{}, API.ListEvictions)
 }
 
-func (t *commandTree) evictionCommand() *cobra.Command {
-	list := listCommand("List the nodes and groups that are kept out", func(command *cobra.Command) error {
-		evictions, err := t.fetchEvictions(command)
+func evictionCommand(c *Client, printer *Printer) *cobra.Command {
+	l := newLister(c, printer)
+	list := l.stateCommand("List the nodes and groups that are kept out", func(command *cobra.Command) error {
+		evictions, err := fetchEvictions(c, command)
 		if err != nil {
 			return err
 		}
@@ -73,7 +74,7 @@ func (t *commandTree) evictionCommand() *cobra.Command {
 			}
 			list.add(extended{eviction, map[string]any{"until": until}}, evicteeName(eviction), nanosText(eviction.GetTimeUnixNanos()), until)
 		}
-		return t.print(command, list)
+		return l.print(command, list)
 	})
 	return nounCommand(&cobra.Command{Use: "eviction", Short: "Nodes and groups that are kept out"}, list)
 }

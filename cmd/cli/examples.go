@@ -153,13 +153,6 @@ slimctl config set tls-insecure-skip-verify false
 `
 )
 
-func (d Dialect) examples() string {
-	if d == Slimctl {
-		return slimctlExamples
-	}
-	return slimCPExamples
-}
-
 // addExamples distributes example command lines over the help of a top-level command, such as "node",
 // and its subcommands. Each subcommand gets the lines that call it. The top-level command gets the
 // first line of each subcommand, in the order of the examples, so that the usual task comes first.

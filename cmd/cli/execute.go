@@ -152,19 +152,6 @@ func unknownCommandError(command *cobra.Command, word, hint string) error {
 	return usageErrorf("unknown command %q for %q; %s", word, command.CommandPath(), hint)
 }
 
-// warn writes each warning as one line to the error stream.
-func warn(command *cobra.Command, warnings ...string) {
-	for _, warning := range warnings {
-		fmt.Fprintln(command.ErrOrStderr(), "Warning: "+oneLine(warning))
-	}
-}
-
-// oneLine joins the lines of a text; servers and parsers may send several.
-func oneLine(text string) string {
-	lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
-	return strings.Join(mapSlice(mapSlice(lines, strings.TrimSpace), printable), " ")
-}
-
 // exitError is an error with an exit code other than ExitFailed.
 type exitError struct {
 	code  int

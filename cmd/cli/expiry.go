@@ -18,11 +18,11 @@ import (
 // clusterStatusWithExpiry fetches the status of the cluster. It also returns warnings about the expiry
 // of certificates that only the client can check: its own certificate, and the CA by which it trusts
 // the replica.
-func clusterStatusWithExpiry(ctx context.Context, c client) (answer *slimcppb.ClusterStatusResponse, warnings []string, err error) {
+func clusterStatusWithExpiry(ctx context.Context, api API) (answer *slimcppb.ClusterStatusResponse, warnings []string, err error) {
 	var replica peer.Peer
-	answer, err = c.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{}, grpc.Peer(&replica))
+	answer, err = api.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{}, grpc.Peer(&replica))
 	now := time.Now()
-	if own := c.server.firstExpiringCertificate(); own != nil && auth.ExpiresSoon(own, now) {
+	if own := api.server.firstExpiringCertificate(); own != nil && auth.ExpiresSoon(own, now) {
 		warnings = append(warnings, "your client certificate "+auth.DescribeExpiry(own, now)+": get a new one before then")
 	}
 	if authority := lastExpiringRootCA(replica); authority != nil && auth.ExpiresSoon(authority, now) {

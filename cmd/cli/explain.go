@@ -8,11 +8,19 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func (t *commandTree) explainCommand() *cobra.Command {
+// explainer has what "explain link" and "explain route" share.
+type explainer struct {
+	client  *Client
+	printer *Printer
+	verbose verboseFlag
+}
+
+func explainCommand(c *Client, printer *Printer) *cobra.Command {
+	e := &explainer{client: c, printer: printer}
 	link := verbCommand("link GROUP_A GROUP_B", "Say why two groups are linked, or what is in the way", func(command *cobra.Command, args []string) error {
 		subject := "Link " + pairText(args[0], args[1])
-		return explain(t, command, subject, &slimcppb.ExplainLinkRequest{GroupA: args[0], GroupB: args[1]}, client.ExplainLink)
-	}, t.groupNames, t.groupNames)
+		return e.run(command, subject, &slimcppb.ExplainLinkRequest{GroupA: args[0], GroupB: args[1]}, API.ExplainLink)
+	}, groupNames(c), groupNames(c))
 	var caller string
 	route := &cobra.Command{
 		Use:   "route NAME GROUP",
@@ -27,15 +35,15 @@ func (t *commandTree) explainCommand() *cobra.Command {
 			if strings.Contains(args[1], "/") {
 				subject = "Route to " + args[0] + " from node " + args[1]
 			}
-			return explain(t, command, subject, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1], Caller: caller}, client.ExplainRoute)
+			return e.run(command, subject, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1], Caller: caller}, API.ExplainRoute)
 		},
 	}
 	route.Flags().StringVar(&caller, "caller", "", "the `name` of the application in GROUP that calls; the return path to it is checked too")
-	completeFlag(route, "caller", completeWith(t.serviceNames))
-	route.ValidArgsFunction = completeArgs(t.serviceNames, t.groupNames)
+	completeFlag(route, "caller", completeWith(serviceNames(c)))
+	route.ValidArgsFunction = completeArgs(serviceNames(c), groupNames(c))
 	for _, command := range []*cobra.Command{link, route} {
-		t.addStaleFlag(command)
-		t.addVerboseFlag(command, "also list history, other possible causes and each step of a path that fails")
+		addStaleFlag(command)
+		e.verbose.define(command, "also list history, other possible causes and each step of a path that fails")
 	}
 	return nounCommand(&cobra.Command{
 		Use: "explain", Short: "Why a link or a route exists, or does not",
@@ -43,13 +51,15 @@ func (t *commandTree) explainCommand() *cobra.Command {
 	}, link, route)
 }
 
-func explain[Request any](t *commandTree, command *cobra.Command, subject string, request *Request, call unaryMethod[Request, slimcppb.Explanation]) error {
-	answer, err := fetch(t, command, "explain", request, call)
+func (e *explainer) run[Request any](
+	command *cobra.Command, subject string, request *Request, call unaryMethod[Request, slimcppb.Explanation],
+) error {
+	answer, err := e.client.Fetch(command, "explain", request, call)
 	if err != nil {
 		return err
 	}
 	verdict, through := " does not work", answer.GetThrough()
-	lines := t.traceLines(answer.GetFindings(), answer.GetOutline(), answer.GetLines())
+	lines := traceLines(answer.GetFindings(), answer.GetOutline(), answer.GetLines(), e.verbose.isOn(e.printer))
 	switch {
 	case through != "":
 		verdict, lines = " does not exist and is not needed: messages go through "+through, answer.GetLines()
@@ -62,7 +72,7 @@ func explain[Request any](t *commandTree, command *cobra.Command, subject string
 	if code != "" {
 		heading += " [" + code + "]"
 	}
-	err = t.printVerdict(command, answer.GetWorks() || through != "", heading, lines, answer, code)
+	err = e.printer.Verdict(command, answer.GetWorks() || through != "", heading, lines, answer, code)
 	if through != "" {
 		verdict = " does not exist"
 	}
@@ -70,16 +80,6 @@ func explain[Request any](t *commandTree, command *cobra.Command, subject string
 		return notConverged(subject + verdict)
 	}
 	return err
-}
-
-// indented returns a heading followed by indented lines, all made printable.
-func indented(heading string, lines []string) string {
-	var text strings.Builder
-	text.WriteString(printable(heading) + "\n")
-	for _, line := range lines {
-		text.WriteString("  " + printable(line) + "\n")
-	}
-	return text.String()
 }
 
 // pairText names an undirected link of two groups.

@@ -61,12 +61,12 @@ func (s findingStyle) headline(finding *slimcppb.Finding) string {
 }
 
 // findingLines formats the findings about one path or one node, the worst first.
-func (t *commandTree) findingLines(findings []*slimcppb.Finding) []string {
+func findingLines(findings []*slimcppb.Finding, verbose bool) []string {
 	findings = slices.SortedStableFunc(slices.Values(findings), func(a, b *slimcppb.Finding) int {
 		return cmp.Compare(b.GetImpact(), a.GetImpact())
 	})
-	style := findingStyle{asWarnings: true, showDetails: t.isVerbose()}
-	if more := len(findings) - briefFindings; more > 0 && !t.isVerbose() {
+	style := findingStyle{asWarnings: true, showDetails: verbose}
+	if more := len(findings) - briefFindings; more > 0 && !verbose {
 		return append(style.lines(findings[:briefFindings]), fmt.Sprintf("and %d more; --verbose lists them all", more))
 	}
 	return style.lines(findings)
@@ -74,12 +74,12 @@ func (t *commandTree) findingLines(findings []*slimcppb.Finding) []string {
 
 // traceLines explains why messages do not arrive. It lists the findings, followed by the outline of the
 // path or, in verbose output, all its steps.
-func (t *commandTree) traceLines(findings []*slimcppb.Finding, outline, steps []string) []string {
+func traceLines(findings []*slimcppb.Finding, outline, steps []string, verbose bool) []string {
 	switch {
 	case len(findings) == 0:
 		return steps
-	case t.isVerbose():
-		return slices.Concat(t.findingLines(findings), []string{"step by step:"}, steps)
+	case verbose:
+		return slices.Concat(findingLines(findings, verbose), []string{"step by step:"}, steps)
 	}
-	return append(t.findingLines(findings), outline...)
+	return append(findingLines(findings, verbose), outline...)
 }

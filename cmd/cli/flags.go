@@ -65,16 +65,16 @@ type connectionFlags struct {
 	tokenProgram *tokenProgram
 }
 
-func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServer string) {
-	if v.configVariable != "" {
-		flags.StringVar(&c.configFile, configFlag, "", "client configuration file (environment "+v.configVariable+"; else $HOME/.slimctl/config.yaml, else ./config.yaml, if it exists)")
+func (c *connectionFlags) define(flags *pflag.FlagSet, program Program, defaultServer string) {
+	if program.configVariable != "" {
+		flags.StringVar(&c.configFile, configFlag, "", "client configuration file (environment "+program.configVariable+"; else $HOME/.slimctl/config.yaml, else ./config.yaml, if it exists)")
 	}
-	usage := func(flag, text string) string { return text + " (environment " + envVariable(v, flag) + ")" }
+	usage := func(flag, text string) string { return text + " (environment " + program.EnvVariable(flag) + ")" }
 	withDefault := func(flag, text, value string) string {
-		return text + " (default " + value + "; environment " + envVariable(v, flag) + ")"
+		return text + " (default " + value + "; environment " + program.EnvVariable(flag) + ")"
 	}
 	flags.StringVarP(&c.basicAuth, basicAuthFlag, "b", "", usage(basicAuthFlag, "credentials as `USERNAME:PASSWORD`"))
-	if v.configVariable == "" { // slimctl gets its token through its configuration file instead.
+	if program.configVariable == "" { // slimctl gets its token through its configuration file instead.
 		flags.StringVar(&c.tokenFile, tokenFileFlag, "", usage(tokenFileFlag, "`file` with a bearer token"))
 		flags.StringVar(&c.tokenCommand, tokenCommandFlag, "", usage(tokenCommandFlag, tokenCommandUsage))
 		flags.StringVar(&c.context, contextFlag, "", usage(contextFlag, "`name` of the context to use instead of the current one"))
@@ -111,17 +111,9 @@ func hideUnusedConnectionFlags(noun *cobra.Command) {
 	}
 }
 
-// envVariable returns the name of the environment variable for a flag.
-func envVariable(v vocabulary, flag string) string {
-	if flag == configFlag {
-		return v.configVariable
-	}
-	return v.environmentPrefix + strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(flag))
-}
-
 // applyEnvironment fills in each flag that was not given on the command line from its environment
 // variable. An empty variable counts as unset.
-func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) (err error) {
+func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, program Program) (err error) {
 	c.sources = make(map[string]string)
 	skipVerify := strconv.FormatBool(c.skipVerify)
 	for name, to := range map[string]*string{
@@ -130,12 +122,12 @@ func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) (
 		skipVerifyFlag: &skipVerify, caFileFlag: &c.caFile, certFileFlag: &c.certFile, keyFileFlag: &c.keyFile,
 		serverNameFlag: &c.serverName,
 	} {
-		switch flag, value := flags.Lookup(name), os.Getenv(envVariable(v, name)); {
+		switch flag, value := flags.Lookup(name), os.Getenv(program.EnvVariable(name)); {
 		case flag == nil:
 		case flag.Changed:
 			c.sources[name] = "--" + name
 		case value != "":
-			*to, c.sources[name] = value, "environment "+envVariable(v, name)
+			*to, c.sources[name] = value, "environment "+program.EnvVariable(name)
 		}
 	}
 	if c.skipVerify, err = strconv.ParseBool(skipVerify); err != nil {
@@ -146,19 +138,19 @@ func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) (
 
 // resolve builds the endpoints from the command line, the environment, the client file or context, and
 // the defaults, in this order of precedence. It returns at least one endpoint.
-func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, v vocabulary, defaultServer string) ([]endpoint, error) {
+func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, program Program, defaultServer string) ([]endpoint, error) {
 	if c.loadContexts == nil {
 		c.loadContexts = sync.OnceValues(readContexts)
 	}
 	c = new(*c) // Work on a copy: a command may connect again, and needs the flags as they were given.
-	if err := c.applyEnvironment(flags, v); err != nil {
+	if err := c.applyEnvironment(flags, program); err != nil {
 		return nil, err
 	}
 	ctx, cancel := c.fileReadContext(ctx)
 	defer cancel()
 	var file dial.ClientFile
 	var err error
-	if v.configVariable != "" {
+	if program.configVariable != "" {
 		file, err = dial.ReadClientFile(ctx, c.configFile)
 	} else {
 		err = c.applyContext()
@@ -169,11 +161,11 @@ func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, v v
 		return nil, err
 	}
 	common := endpoint{timeoutGiven: c.timeout != "", warnings: file.Warnings}
-	common.UserAgent, common.Headers = v.userAgent, file.Headers
-	if common.timeout, err = c.resolveTimeout(file, v); err != nil {
+	common.UserAgent, common.Headers = program.userAgent, file.Headers
+	if common.timeout, err = c.resolveTimeout(file, program); err != nil {
 		return nil, err
 	}
-	if common.Authorization, err = c.resolveAuthorization(ctx, file, v); err != nil {
+	if common.Authorization, err = c.resolveAuthorization(ctx, file, program); err != nil {
 		return nil, err
 	}
 	if common.Authorization == "Bearer " {
@@ -194,11 +186,24 @@ func (c *connectionFlags) fileReadContext(ctx context.Context) (context.Context,
 	return context.WithCancel(ctx)
 }
 
-// fileReadContext returns the context.Context in which a command reads its input file before it connects.
-func (t *commandTree) fileReadContext(command *cobra.Command) (context.Context, context.CancelFunc) {
-	given := t.connection
-	_ = given.applyEnvironment(command.Flags(), t.vocabulary) // The error is reported when the command connects.
+// FileReadContext returns the context.Context in which a command reads its input file before it connects.
+func (c *Client) FileReadContext(command *cobra.Command) (context.Context, context.CancelFunc) {
+	given := c.flags
+	_ = given.applyEnvironment(command.Flags(), c.program) // The error is reported when the command connects.
 	return given.fileReadContext(command.Context())
+}
+
+// TrustedCAFile returns the CA file with which the command verifies the replicas, or "" if it has none.
+func (c *Client) TrustedCAFile(command *cobra.Command) (string, error) {
+	given := c.flags
+	given.loadContexts = readContexts
+	if err := given.applyEnvironment(command.Flags(), c.program); err != nil {
+		return "", err
+	}
+	if err := given.applyContext(); err != nil {
+		return "", err
+	}
+	return given.caFile, nil
 }
 
 // resolveServers returns a copy of common for each server, with its address and TLS settings. A scheme
@@ -258,10 +263,10 @@ func (c *connectionFlags) overlayTLS(security dial.TLSSettings) (dial.TLSSetting
 	return security, nil
 }
 
-func (c *connectionFlags) resolveTimeout(file dial.ClientFile, v vocabulary) (time.Duration, error) {
+func (c *connectionFlags) resolveTimeout(file dial.ClientFile, program Program) (time.Duration, error) {
 	if c.timeout != "" {
 		limit, err := parseDuration(c.timeout)
-		if err == nil && limit == 0 && v.configVariable != "" {
+		if err == nil && limit == 0 && program.configVariable != "" {
 			return endlessTimeout, nil
 		}
 		if err != nil || limit <= 0 {
@@ -277,7 +282,7 @@ func (c *connectionFlags) resolveTimeout(file dial.ClientFile, v vocabulary) (ti
 
 // resolveAuthorization returns the value of the authorization header: from the flags, else from the
 // client file, else from the token that a login has saved.
-func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.ClientFile, v vocabulary) (string, error) {
+func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.ClientFile, program Program) (string, error) {
 	if c.basicAuth != "" && c.tokenFile != "" {
 		return "", usageErrorf("%s and %s: give one of them", c.sources[basicAuthFlag], c.sources[tokenFileFlag])
 	}
@@ -302,7 +307,7 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.Cl
 		}
 		return dial.BasicAuthHeader(username, password), nil
 	}
-	if v.configVariable == "" {
+	if program.configVariable == "" {
 		return "", nil
 	}
 	return file.Authorization(ctx)

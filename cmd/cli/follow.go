@@ -27,17 +27,22 @@ const (
 
 // streamFollower keeps the streams of one command open until the command is interrupted.
 type streamFollower struct {
-	tree    *commandTree
+	client  *Client
 	command *cobra.Command
 	// everOpened is true once any stream of the command has opened. From then on all its streams retry
 	// transient errors. So "monitor" keeps printing a replica's log while the stream of events waits
 	// for a leader.
 	everOpened atomic.Bool
-	mu         sync.Mutex // guards the tree's connection flags, and the output
+	mu         sync.Mutex // guards the client, and the output
+}
+
+// NewFollower returns a follower for the streams of a command.
+func (c *Client) NewFollower(command *cobra.Command) *streamFollower {
+	return &streamFollower{client: c, command: command}
 }
 
 // streamReader reads one stream to its end. It calls opened when the replica has answered.
-type streamReader func(ctx context.Context, client slimcppb.MonitorServiceClient, opened func()) error
+type streamReader func(ctx context.Context, api slimcppb.MonitorServiceClient, opened func()) error
 
 // follow calls read in a loop, reopening the stream whenever it ends. Once a stream has opened, it
 // retries transient errors, and so outlasts restarts and elections. It returns nil when the context
@@ -69,21 +74,21 @@ func (f *streamFollower) follow(ctx context.Context, action string, read streamR
 // attempt opens and reads one stream. It reloads the token and the certificates, since they may expire
 // before the command ends. The timeout bounds only the wait for the first answer.
 func (f *streamFollower) attempt(ctx context.Context, action string, read streamReader, opened func(address string)) error {
-	t := f.tree
 	f.mu.Lock()
-	endpoints, err := t.endpoints(f.command)
+	endpoints, err := f.client.Endpoints(f.command)
 	f.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	servers := newServerPool(endpoints, endpoints[0].timeout, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveInterval, Timeout: keepaliveInterval}))
+	keepalives := grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveInterval, Timeout: keepaliveInterval})
+	servers := newServerPool(endpoints, endpoints[0].timeout, keepalives)
 	defer servers.close()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(servers.timeout, func() { cancel(context.DeadlineExceeded) })
 	defer timer.Stop()
-	err = servers.call(ctx, func(ctx context.Context, c client) error {
-		return read(ctx, c, func() {
+	err = servers.call(ctx, func(ctx context.Context, api API) error {
+		return read(ctx, api, func() {
 			timer.Stop()
 			opened(servers.current().Address)
 		})
@@ -96,24 +101,19 @@ func (f *streamFollower) attempt(ctx context.Context, action string, read stream
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
 	}
-	return t.newCallError(action, servers, err)
+	return f.client.newCallError(action, servers, err)
 }
 
+// warn prints a warning. It is safe for concurrent use.
 func (f *streamFollower) warn(text string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	warn(f.command, fmt.Sprintf(text, args...))
 }
 
-// receive passes each message of a stream to handle, until the stream or handle returns an error.
-func receive[T any](stream grpc.ServerStreamingClient[T], handle func(*T) error) error {
-	for {
-		message, err := stream.Recv()
-		if err == nil {
-			err = handle(message)
-		}
-		if err != nil {
-			return err
-		}
-	}
+// WithOutput calls write while no other stream of the command prints.
+func (f *streamFollower) WithOutput(write func() error) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return write()
 }

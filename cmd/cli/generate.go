@@ -17,7 +17,7 @@ const defaultClusterDir = "slim-cluster"
 // podFlags are the flags of "config generate" that apply to a cluster in Kubernetes.
 var podFlags = []string{"kubernetes", "image", "namespace", "replicas"}
 
-func (t *commandTree) generateCommand() *cobra.Command {
+func generateCommand() *cobra.Command {
 	var request clusterfiles.Request
 	var dir string
 	command := &cobra.Command{
@@ -49,7 +49,7 @@ func (t *commandTree) generateCommand() *cobra.Command {
 			if !command.Flags().Changed("dir") && clusterfiles.IsGenerated(".") {
 				dir = "."
 			}
-			return t.generate(command, dir, request)
+			return generate(command, dir, request)
 		},
 	}
 	flags := command.Flags()
@@ -87,7 +87,7 @@ func refuseFlagsAsHosts(command *cobra.Command, hosts []string) error {
 	return nil
 }
 
-func (t *commandTree) generate(command *cobra.Command, dir string, request clusterfiles.Request) error {
+func generate(command *cobra.Command, dir string, request clusterfiles.Request) error {
 	switch err := request.Normalize(); {
 	case err != nil:
 		return usageErrorf("%w", err)
@@ -109,9 +109,7 @@ func (t *commandTree) generate(command *cobra.Command, dir string, request clust
 		}
 		defer unlock()
 	}
-	ctx, cancel := t.fileReadContext(command)
-	defer cancel()
-	result, err := clusterfiles.Generate(ctx, dir, request)
+	result, err := clusterfiles.Generate(command.Context(), dir, request)
 	if errors.Is(err, clusterfiles.ErrNoReplicas) {
 		return usageErrorf("--remove would leave no replica")
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // heldFile is a file whose reader takes nothing until the channel is closed.
@@ -46,7 +48,11 @@ func TestWhichCommandsGiveUpABlockedWrite(t *testing.T) {
 			if c.offline {
 				offline = append(offline, command)
 			}
-			(&commandTree{watch: c.watch, connection: connectionFlags{timeout: "1s"}}).makeInterruptible(command, offline)
+			caller := NewClient(slimCPProgram, DefaultServer)
+			caller.AddFlags(command.Flags())
+			must.Succeed(t, command.Flags().Set(timeoutFlag, "1s"))
+			command.Flags().Bool(watchFlag, c.watch, "")
+			makeInterruptible(command, caller, offline)
 			if c.signal {
 				signal()
 			}

@@ -29,7 +29,7 @@ import (
 // the invitation's file may also have line breaks.
 const maxInvitationBytes = 48 << 10
 
-func (t *commandTree) inviteCommand() *cobra.Command {
+func inviteCommand(c *Client, printer *Printer) *cobra.Command {
 	var addresses []string
 	var caFile string
 	var replace bool
@@ -40,14 +40,14 @@ func (t *commandTree) inviteCommand() *cobra.Command {
 		Long: "Print a line with which one site can join as this group, by \"slim-cp group join\". Whoever has the line can do that, so pass it on as you would a password. " +
 			"With a context of \"config generate\" it needs no flag: the addresses and the CA are in the operator's folder. " +
 			"It needs registration by shared secrets, and a southbound listener with TLS and without client_ca, auth or SPIRE.",
-		Args: namedArgs("NAME"), ValidArgsFunction: completeArgs(t.groupNames),
+		Args: namedArgs("NAME"), ValidArgsFunction: completeArgs(groupNames(c)),
 		RunE: func(command *cobra.Command, args []string) error {
 			line := &slimcppb.InvitationLine{Group: args[0], Code: make([]byte, site.CodeBytes)}
 			_, _ = rand.Read(line.Code) // crypto/rand.Read never fails.
-			if err := t.addAddressesAndCAs(command, line, addresses, caFile); err != nil {
+			if err := addAddressesAndCAs(c, command, line, addresses, caFile); err != nil {
 				return err
 			}
-			return t.invite(command, line, &slimcppb.InviteRequest{Group: args[0], LifeNanos: int64(life), Replace: replace})
+			return invite(c, printer, command, line, &slimcppb.InviteRequest{Group: args[0], LifeNanos: int64(life), Replace: replace})
 		},
 	}
 	flags := command.Flags()
@@ -62,10 +62,10 @@ func (t *commandTree) inviteCommand() *cobra.Command {
 // addAddressesAndCAs fills in the addresses and CAs of an invitation. Without --address, both come from
 // the folder that "config generate" wrote for the operator. With --address, the CA is not taken from
 // there, since such an address may lead to a proxy with a public certificate.
-func (t *commandTree) addAddressesAndCAs(command *cobra.Command, line *slimcppb.InvitationLine, addresses []string, caFile string) error {
-	ctx, cancel := t.fileReadContext(command)
+func addAddressesAndCAs(c *Client, command *cobra.Command, line *slimcppb.InvitationLine, addresses []string, caFile string) error {
+	ctx, cancel := c.FileReadContext(command)
 	defer cancel()
-	trusted, err := t.trustedCAFile(command)
+	trusted, err := c.TrustedCAFile(command)
 	if err != nil {
 		return err
 	}
@@ -102,19 +102,6 @@ func (t *commandTree) addAddressesAndCAs(command *cobra.Command, line *slimcppb.
 	return nil
 }
 
-// trustedCAFile returns the CA file with which the command verifies the replicas, or "" if it has none.
-func (t *commandTree) trustedCAFile(command *cobra.Command) (string, error) {
-	given := t.connection
-	given.loadContexts = readContexts
-	if err := given.applyEnvironment(command.Flags(), t.vocabulary); err != nil {
-		return "", err
-	}
-	if err := given.applyContext(); err != nil {
-		return "", err
-	}
-	return given.caFile, nil
-}
-
 // tlsAddresses parses addresses into HOST:PORT form. It fails if there are none, or if one is invalid,
 // plain-text or a Unix socket.
 func tlsAddresses(texts []string) (addresses []string, err error) {
@@ -138,14 +125,14 @@ func readAuthorities(ctx context.Context, path string) ([][]byte, error) {
 	return mapSlice(certificates, func(certificate *x509.Certificate) []byte { return certificate.Raw }), err
 }
 
-func (t *commandTree) invite(command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
+func invite(c *Client, printer *Printer, command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
 	text, err := site.Encode(line)
 	if err != nil || len(text) > maxInvitationBytes {
 		return cmp.Or(err, errors.New("--ca-file has too many certificates for an invitation: give only the CA of the southbound port"))
 	}
 	hash := sha256.Sum256(line.GetCode())
 	request.CodeHash = hash[:]
-	answer, err := submit(t, command, "invite group "+line.GetGroup(), request, client.Invite)
+	answer, err := c.Submit(command, "invite group "+line.GetGroup(), request, API.Invite)
 	if err != nil {
 		return err
 	}
@@ -171,9 +158,9 @@ func (t *commandTree) invite(command *cobra.Command, line *slimcppb.InvitationLi
 			return "slim-cp link add " + shellWord(line.GetGroup()) + " " + shellWord(peer)
 		})
 	}
-	if t.format.isHumanReadable() { // Remarks go to standard error, so that a pipe gets only the invitation.
+	if printer.Format.isHumanReadable() { // Remarks go to standard error, so that a pipe gets only the invitation.
 		heading := fmt.Sprintf("Invitation %s for group %s serves one site until %s", id, line.GetGroup(), nanosText(expires))
-		fmt.Fprint(command.ErrOrStderr(), t.displayText(command.ErrOrStderr(), indented(heading, notes))+indented("", links)[1:])
+		fmt.Fprint(command.ErrOrStderr(), printer.DisplayText(command.ErrOrStderr(), indented(heading, notes))+indented("", links)[1:])
 	}
 	return Print(command, text+"\n", map[string]any{
 		"id": id, "group": line.GetGroup(), "invitation": text, "expires_unix_nanos": expires, "commands": links, "changed": true,
@@ -190,12 +177,13 @@ func shellWord(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-func (t *commandTree) invitationCommand() *cobra.Command {
+func invitationCommand(c *Client, printer *Printer) *cobra.Command {
 	invitations := func(command *cobra.Command) ([]*slimcppb.Invitation, error) {
-		answer, err := fetch(t, command, "list invitations", &slimcppb.ListInvitationsRequest{}, client.ListInvitations)
+		answer, err := c.Fetch(command, "list invitations", &slimcppb.ListInvitationsRequest{}, API.ListInvitations)
 		return answer.GetInvitations(), err
 	}
-	list := listCommand("List the invitations, until a day after they have expired", func(command *cobra.Command) error {
+	l := newLister(c, printer)
+	list := l.stateCommand("List the invitations, until a day after they have expired", func(command *cobra.Command) error {
 		all, err := invitations(command)
 		if err != nil {
 			return err
@@ -204,7 +192,7 @@ func (t *commandTree) invitationCommand() *cobra.Command {
 		for _, i := range all {
 			list.add(i, i.GetId(), i.GetGroup(), i.GetState(), nanosText(i.GetExpiresUnixNanos()), strconv.FormatBool(i.GetReplace()))
 		}
-		return t.print(command, list)
+		return l.print(command, list)
 	})
 	open := func(command *cobra.Command, _ string) []string {
 		all, _ := invitations(command)
@@ -216,7 +204,7 @@ func (t *commandTree) invitationCommand() *cobra.Command {
 			if _, err := hex.DecodeString(args[0]); err != nil || len(args[0]) != 12 { // The argument may be the secret invitation itself, which must not reach a log.
 				return usageErrorf(`ID: accepted are the 12 digits that "slim-cp invitation list" shows`)
 			}
-			return submitAndPrint(t, command, "revoke invitation", &slimcppb.RevokeInvitationRequest{Id: args[0]}, client.RevokeInvitation, "Invitation "+args[0]+" revoked", args[0])
+			return submitAndPrint(c, printer, command, "revoke invitation", &slimcppb.RevokeInvitationRequest{Id: args[0]}, API.RevokeInvitation, "Invitation "+args[0]+" revoked", args[0])
 		},
 	})
 }

@@ -49,7 +49,7 @@ type groupJoin struct {
 	changed bool
 }
 
-func (t *commandTree) joinGroupCommand() *cobra.Command {
+func joinGroupCommand(c *Client) *cobra.Command {
 	var j groupJoin
 	command := &cobra.Command{
 		Use:   "join INVITATION",
@@ -63,7 +63,7 @@ func (t *commandTree) joinGroupCommand() *cobra.Command {
 		Args: namedArgs("INVITATION"), ValidArgsFunction: cobra.NoFileCompletions,
 		Annotations: map[string]string{ownAddressAnnotation: ""},
 		RunE: func(command *cobra.Command, args []string) error {
-			ctx, cancel := t.fileReadContext(command)
+			ctx, cancel := c.FileReadContext(command)
 			defer cancel()
 			line, err := readInvitation(ctx, args[0])
 			if err == nil {

@@ -8,26 +8,28 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-func (t *commandTree) linkCommand() *cobra.Command {
-	var filter filterFlags
-	list := listCommand("List the links of the control plane", func(command *cobra.Command) error {
-		return t.listLinks(command, filter)
-	})
-	filter.define(list, t)
-	t.addGroupFlag(list, "only the links from or to this `group`")
-	t.addSortFlag(list, linkListing(true))
-	word := t.vocabulary.groupNoun.singular
+func linkCommand(c *Client, printer *Printer) *cobra.Command {
+	l := &linkList{lister: newLister(c, printer)}
+	list := l.stateCommand(linkListHelp, l.run)
+	l.filter.define(list, c, slimCPFilterNames)
+	l.addGroupFlag(list, "only the links from or to this `group`")
+	l.addSortFlag(list, linkListing(true))
+	return linkNoun(c, printer, groupNoun().singular, list)
+}
+
+// linkNoun builds "link" around a program's own list command. word is the program's term for a group.
+func linkNoun(c *Client, printer *Printer, word string, list *cobra.Command) *cobra.Command {
 	var segment string
 	add := verbCommand("add A B", "Link two "+word+"s", func(command *cobra.Command, args []string) error {
-		return t.addLink(command, args[0], args[1], segment)
+		return addLink(c, printer, command, args[0], args[1], segment)
 	})
 	remove := removeCommand("A B", "Remove the link between two "+word+"s", func(command *cobra.Command, args []string) error {
-		return t.removeLink(command, args[0], args[1], segment)
+		return removeLink(c, printer, command, args[0], args[1], segment)
 	})
 	for _, command := range []*cobra.Command{add, remove} {
 		command.Flags().StringVarP(&segment, "segment", "s", defaultSegment, "segment of the topology")
-		completeFlag(command, "segment", completeWith(t.segmentNames))
-		command.ValidArgsFunction = completeArgs(t.groupNames, t.groupNames)
+		completeFlag(command, "segment", completeWith(segmentNames(c)))
+		command.ValidArgsFunction = completeArgs(groupNames(c), groupNames(c))
 	}
 	return nounCommand(&cobra.Command{
 		Use:   "link",
@@ -38,8 +40,8 @@ func (t *commandTree) linkCommand() *cobra.Command {
 // defaultSegment is the segment of a link where none is named.
 const defaultSegment = "default"
 
-func (t *commandTree) addLink(command *cobra.Command, a, b, segment string) error {
-	answer, err := submit(t, command, "add link "+pairText(a, b), &controlplanepb.AddTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}, client.AddTopologyLink)
+func addLink(c *Client, printer *Printer, command *cobra.Command, a, b, segment string) error {
+	answer, err := c.Submit(command, "add link "+pairText(a, b), &controlplanepb.AddTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}, API.AddTopologyLink)
 	if err != nil {
 		return err
 	}
@@ -47,18 +49,18 @@ func (t *commandTree) addLink(command *cobra.Command, a, b, segment string) erro
 	if segment != defaultSegment {
 		text += fmt.Sprintf(" in segment '%s'", segment)
 	}
-	text += t.unchangedRemark()
+	text += unchangedRemark(c)
 	for _, warning := range answer.GetWarnings() {
 		text += "\n  Warning: " + printable(warning)
 	}
-	return t.printMessage(command, text+"\n", answer, pairText(a, b))
+	return printer.Message(command, text+"\n", withChanged(c, answer), pairText(a, b))
 }
 
-func (t *commandTree) removeLink(command *cobra.Command, a, b, segment string) error {
+func removeLink(c *Client, printer *Printer, command *cobra.Command, a, b, segment string) error {
 	text := fmt.Sprintf("Link %s removed", pairText(a, b))
 	if segment != defaultSegment {
 		text += fmt.Sprintf(" from segment '%s'", segment)
 	}
 	request := &controlplanepb.RemoveTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}
-	return submitAndPrint(t, command, "remove link "+pairText(a, b), request, client.RemoveTopologyLink, text, pairText(a, b))
+	return submitAndPrint(c, printer, command, "remove link "+pairText(a, b), request, API.RemoveTopologyLink, text, pairText(a, b))
 }

@@ -13,11 +13,11 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
+const linkListHelp = "List the links of the control plane"
+
 // trafficColumns are the rate columns of the list of links. OUT is what a link's source sends, and IN
 // is what it receives.
 const trafficColumns = "MSGS_OUT/S MSGS_IN/S BYTES_OUT/S BYTES_IN/S"
-
-const unknownCell = "unknown"
 
 func linkListing(withTraffic bool) listing {
 	traffic := ""
@@ -30,67 +30,66 @@ func linkListing(withTraffic bool) listing {
 	}
 }
 
-// showsTraffic reports whether the list of links has the traffic. It has none in slimctl, which keeps
-// upstream's columns, and none with --watch, which would reprint every row whenever a rate changes.
-func (t *commandTree) showsTraffic() bool { return t.vocabulary.isSlimCP && !t.watch }
+// linkList is "link list".
+type linkList struct {
+	*lister
+	filter filterFlags
+}
 
-func (t *commandTree) listLinks(command *cobra.Command, filter filterFlags) error {
+// showsTraffic reports whether the list has the traffic. It has none with --watch, which would reprint every
+// row whenever a rate changes.
+func (l *linkList) showsTraffic() bool { return !l.options.Watched }
+
+func (l *linkList) request() *controlplanepb.LinkListRequest {
+	return &controlplanepb.LinkListRequest{SrcNodeId: l.filter.origin, DestNodeId: l.filter.target}
+}
+
+func (l *linkList) run(command *cobra.Command) error {
 	var links []*slimcppb.LinkRow
-	request := &controlplanepb.LinkListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target}
-	err := t.readRows(command, "list links", func(ctx context.Context, c client) (err error) {
-		links, err = receiveAll(c.ListLinkRows(ctx, request))
+	err := l.readRows(command, "list links", func(ctx context.Context, api API) (err error) {
+		links, err = receiveAll(api.ListLinkRows(ctx, l.request()))
 		return err
-	}, func(ctx context.Context, c client) error {
-		entries, err := receiveAll(c.ListLinks(ctx, request))
+	}, func(ctx context.Context, api API) error {
+		entries, err := receiveAll(api.ListLinks(ctx, l.request()))
 		links = mapSlice(entries, rows.LinkOfEntry)
 		return err
 	})
 	if err == nil && len(links) == 0 {
-		err = t.checkFilter(command, "list links", filter)
+		err = l.filter.check(command, l.client, "list links")
 	}
 	if err != nil {
 		return err
 	}
 	hidden := hiddenCounts{}
 	links = filterSlice(links, func(link *slimcppb.LinkRow) bool {
-		inGroup := t.groupFilter == "" || link.GetSourceGroup() == t.groupFilter || link.GetDestGroup() == t.groupFilter
-		return inGroup && hidden.shows(filter, t.linkStatus(link))
+		return l.group.accepts(link.GetSourceGroup(), link.GetDestGroup()) && hidden.shows(l.filter, link.GetState())
 	})
-	list := linkListing(t.showsTraffic())
-	list.heading = t.linksHeading(links, filter, hidden.String())
+	list := linkListing(l.showsTraffic())
+	list.heading = l.heading(links, hidden.String())
 	for _, link := range links {
-		if !t.showsTraffic() {
+		if !l.showsTraffic() {
 			link.Traffic = nil
 		}
-		list.add(t.withRow(link.GetEntry(), link), t.linkCells(link)...)
+		list.add(l.withRow(link.GetEntry(), link), l.cells(link)...)
 	}
-	return t.print(command, list)
+	return l.print(command, list)
 }
 
-func (t *commandTree) linkCells(link *slimcppb.LinkRow) []string {
+func (l *linkList) cells(link *slimcppb.LinkRow) []string {
 	entry := link.GetEntry()
 	dest := entry.GetDestNodeId()
 	// A link has no destination node until a node claims it, so show the endpoint that it dials.
-	if t.vocabulary.isSlimCP && t.format == formatTable {
+	if l.printer.Format == formatTable {
 		dest = cmp.Or(dest, entry.GetDestEndpoint())
 	}
 	cells := []string{
-		entry.GetLinkId(), entry.GetSourceNodeId(), t.orAbsent(dest), t.orAbsent(entry.GetDestEndpoint()),
-		t.linkStatus(link), secondsText(entry.GetLastUpdated()),
+		entry.GetLinkId(), entry.GetSourceNodeId(), orAbsent(dest), orAbsent(entry.GetDestEndpoint()),
+		link.GetState(), secondsText(entry.GetLastUpdated()),
 	}
-	if t.showsTraffic() {
+	if l.showsTraffic() {
 		cells = append(cells, trafficCells(link.GetTraffic())...)
 	}
 	return append(cells, orAbsent(entry.GetStatusMsg()))
-}
-
-// linkStatus returns the status column of a link. slimctl has upstream's status, which is UNKNOWN for a
-// deleted link.
-func (t *commandTree) linkStatus(link *slimcppb.LinkRow) string {
-	if t.vocabulary.isSlimCP {
-		return link.GetState()
-	}
-	return statusText(link.GetEntry().GetStatus())
 }
 
 // trafficCells formats a link's rates as plain numbers without units, so that they can be sorted and summed.
@@ -105,22 +104,20 @@ func trafficCells(traffic *slimcppb.LinkTraffic) []string {
 	}
 }
 
-// linksHeading returns the heading of the list of links. slim-cp counts links as "status" does; slimctl
-// counts rows, as upstream does.
-func (t *commandTree) linksHeading(links []*slimcppb.LinkRow, filter filterFlags, hidden string) string {
-	if t.vocabulary.isSlimCP && hidden != "" {
+// heading returns the heading of the list of links, which counts them as "status" does.
+func (l *linkList) heading(links []*slimcppb.LinkRow, hidden string) string {
+	if hidden != "" {
 		return fmt.Sprintf("Links: %d applied; --all also shows %s", len(links), hidden)
 	}
 	deleted, pairs := 0, 0
 	for _, link := range links {
 		switch {
-		case !t.vocabulary.isSlimCP:
 		case link.GetEntry().GetDeleted():
 			deleted++
 		case link.GetEntry().GetLinkId() == absent:
 			pairs++
 		}
 	}
-	return fmt.Sprintf("Links: %d (%s)", len(links)-deleted-pairs, filter.statusesText()) +
+	return fmt.Sprintf("Links: %d (%s)", len(links)-deleted-pairs, l.filter.statusesText()) +
 		formatNonZero(", deleted: %d", deleted) + formatNonZero(", pairs of groups without a link: %d", pairs)
 }

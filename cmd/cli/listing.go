@@ -1,17 +1,7 @@
 package cli
 
-import (
-	"cmp"
-	"fmt"
-	"strings"
-)
-
-const (
-	// listWidth is the width, in characters, to which a cell with a list of words is limited.
-	listWidth = 40
-	// emptyCell is the text of a cell that is known to be empty, in columns where "-" means unknown.
-	emptyCell = "nothing"
-)
+// listWidth is the width, in characters, to which a cell with a list of words is limited.
+const listWidth = 40
 
 // listing is the result of a list command, which can be printed as a table or as a document. Each field
 // for columns is a string of column names, separated by spaces.
@@ -51,18 +41,3 @@ func (l *listing) add(entry any, cells ...string) *listItem {
 	l.items = append(l.items, listItem{rows: [][]string{cells}, name: cells[0], entry: entry})
 	return &l.items[len(l.items)-1]
 }
-
-// wordsCell returns a cell with the first few words and the count of the remaining ones. In verbose
-// output and in slimctl it lists all words, as upstream's tables do.
-func (t *commandTree) wordsCell(words []string, none string) string {
-	const comma = ", "
-	for i, used := 0, 0; i < len(words) && t.vocabulary.isSlimCP && !t.isVerbose(); i++ {
-		if used += runeCount(words[i] + comma); i > 0 && used > listWidth {
-			return fmt.Sprintf("%s and %d more", strings.Join(words[:i], comma), len(words)-i)
-		}
-	}
-	return cmp.Or(strings.Join(words, comma), none)
-}
-
-// isVerbose reports whether the output is verbose (--verbose or -o wide), so that nothing is summarised.
-func (t *commandTree) isVerbose() bool { return t.verbose || t.format == formatWide }

@@ -13,10 +13,19 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// ListOptions are the user's choices for one list.
+type ListOptions struct {
+	// SortBy is the value of --sort: a column, with a leading - for descending order. Empty keeps the order of the items.
+	SortBy string
+	// Watched is true if the list is printed again and again, to be compared with its last output.
+	Watched bool
+}
+
 // listOutput prints a list. It encodes each row as it is added, and keeps only those bytes, compressed.
 // Nothing is written before the list is whole: a list that fails then prints nothing and can be fetched
 // from another replica, and a slow reader, such as a pager, does not keep the call open.
 type listOutput struct {
+	format  format
 	encoder rowEncoder
 	// sortColumn is the index of the column of --sort, or -1. The rows then wait in unsorted.
 	sortColumn int
@@ -41,22 +50,38 @@ type rowEncoder interface {
 	write(out io.Writer, list listing, count int, encoded iter.Seq[[]byte]) error
 }
 
-func (t *commandTree) newListOutput(command *cobra.Command, list listing) (*listOutput, error) {
-	o := &listOutput{}
-	switch t.format {
+// NewListWriter returns a writer that has the items of list, and takes further ones. It fails only if the
+// options name an unknown column.
+func (p *Printer) NewListWriter(command *cobra.Command, list listing, options ListOptions) (*listOutput, error) {
+	column, descending, err := list.sortColumn(options.SortBy)
+	if err != nil {
+		return nil, err
+	}
+	o := &listOutput{format: p.Format, sortColumn: column, descending: descending}
+	switch p.Format {
 	case formatTable, formatWide:
-		o.encoder = newTableEncoder(list, t.tableStyle(command))
+		o.encoder = newTableEncoder(list, p.tableStyle(command.OutOrStdout(), options.Watched))
 	case formatName:
 		o.encoder = nameEncoder{}
 	case formatYAML:
 		o.encoder = &yamlEncoder{known: map[any]string{}}
 	default:
-		o.encoder = &jsonEncoder{format: t.format}
+		o.encoder = &jsonEncoder{format: p.Format}
 	}
-	var err error
-	o.sortColumn, o.descending, err = list.sortColumn(t.sortBy)
-	return o, err
+	for _, item := range list.items {
+		o.add(item)
+	}
+	return o, nil
 }
+
+// Abbreviates reports whether the list is a table whose ids and times are shortened.
+func (o *listOutput) Abbreviates() bool {
+	table, isTable := o.encoder.(*tableEncoder)
+	return isTable && table.style.fitToWidth
+}
+
+// IsEmpty reports whether no item was added.
+func (o *listOutput) IsEmpty() bool { return o.count == 0 }
 
 // needsCells reports whether the cells of an item are used. A long list saves formatting them if not.
 func (o *listOutput) needsCells() bool {
@@ -79,17 +104,9 @@ func (o *listOutput) add(item listItem) {
 }
 
 // finish writes the items that were added, with the heading and the footer of list.
-func (t *commandTree) finish(command *cobra.Command, o *listOutput, list listing) error {
+func (o *listOutput) finish(command *cobra.Command, list listing) error {
 	if o.err != nil {
-		return fmt.Errorf("encode the answer as %s: %w", t.format, o.err)
-	}
-	if t.lacksRows {
-		warn(command, "the replica is of an earlier version, so this list lacks states, sidecars, mTLS and traffic: read them with the slim-cp of that version")
-	}
-	if o.count == 0 {
-		if err := t.checkGroup(command); err != nil {
-			return err
-		}
+		return fmt.Errorf("encode the answer as %s: %w", o.format, o.err)
 	}
 	slices.SortStableFunc(o.unsorted, func(a, b keyedRow) int {
 		if o.descending {
@@ -107,16 +124,13 @@ func (t *commandTree) finish(command *cobra.Command, o *listOutput, list listing
 	return nil
 }
 
-// print writes a listing in the chosen order and format.
-func (t *commandTree) print(command *cobra.Command, list listing) error {
-	o, err := t.newListOutput(command, list)
+// List writes a listing in the chosen order and format.
+func (p *Printer) List(command *cobra.Command, list listing, options ListOptions) error {
+	o, err := p.NewListWriter(command, list, options)
 	if err != nil {
 		return err
 	}
-	for _, item := range list.items {
-		o.add(item)
-	}
-	return t.finish(command, o, list)
+	return o.finish(command, list)
 }
 
 // blockBytes is how many bytes of rows are compressed together.

@@ -21,14 +21,14 @@ import (
 )
 
 func printed(t rapid.TB, f format, sortBy string, list listing) string {
-	return printedBy(t, &commandTree{format: f, sortBy: sortBy, vocabulary: SlimCP.vocabulary()}, list)
+	return printedWith(t, f, ListOptions{SortBy: sortBy}, list)
 }
 
-func printedBy(t rapid.TB, commands *commandTree, list listing) string {
+func printedWith(t rapid.TB, f format, options ListOptions, list listing) string {
 	var out strings.Builder
 	command := &cobra.Command{}
 	command.SetOut(&out)
-	if err := commands.print(command, list); err != nil {
+	if err := (&Printer{Format: f}).List(command, list, options); err != nil {
 		t.Fatal(err)
 	}
 	return out.String()

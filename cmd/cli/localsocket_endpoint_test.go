@@ -10,7 +10,7 @@ import (
 func TestAMissingLocalSocketIsNoReasonToAdviseSudo(t *testing.T) {
 	isolate(t)
 	got := tryLocalSocket(t.Context(), endpoint{isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer}})
-	if hint := got.connectionHint(dial.CallFailure{}, SlimCP.vocabulary()); got.Address != DefaultServer || hint != "" {
+	if hint := got.connectionHint(dial.CallFailure{}, slimCPProgram); got.Address != DefaultServer || hint != "" {
 		t.Errorf("the command asks %s, with the hint %q", got.Address, hint)
 	}
 }

@@ -42,7 +42,7 @@ func TestADeadLocalReplicaIsNamedAndNotReplaced(t *testing.T) {
 	port.SetUnlinkOnClose(false)
 	_ = port.Close()
 	got := tryLocalSocket(t.Context(), endpoint{isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer}})
-	if hint := got.connectionHint(dial.CallFailure{}, SlimCP.vocabulary()); !got.deadLocalSocket || !strings.Contains(hint, "replica is not running") {
+	if hint := got.connectionHint(dial.CallFailure{}, slimCPProgram); !got.deadLocalSocket || !strings.Contains(hint, "replica is not running") {
 		t.Errorf("the hint is %q", hint)
 	}
 	RemoveDeadLocalSocket()

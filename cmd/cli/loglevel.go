@@ -19,7 +19,7 @@ func checkLevel(level string) error {
 	return nil
 }
 
-func (t *commandTree) logLevelCommand() *cobra.Command {
+func logLevelCommand(c *Client, printer *Printer) *cobra.Command {
 	request := &slimcppb.LogLevelRequest{}
 	command := &cobra.Command{
 		Use:   "log-level [LEVEL]",
@@ -35,14 +35,14 @@ func (t *commandTree) logLevelCommand() *cobra.Command {
 					return err
 				}
 			}
-			answer, err := fetch(t, command, "log level", request, client.LogLevel)
+			answer, err := c.Fetch(command, "log level", request, API.LogLevel)
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica '%s' logs at level %s\n", answer.GetReplica(), answer.GetLevel()), answer, answer.GetLevel())
+			return printer.Message(command, fmt.Sprintf("Replica '%s' logs at level %s\n", answer.GetReplica(), answer.GetLevel()), withChanged(c, answer), answer.GetLevel())
 		},
 	}
 	command.Flags().StringVar(&request.Replica, "replica", "", "this member instead of the replica asked")
-	completeFlag(command, "replica", completeWith(t.replicaNames))
+	completeFlag(command, "replica", completeWith(replicaNames(c)))
 	return command
 }

@@ -39,8 +39,7 @@ func TestOnlyAWatchedTableHasWholeTimes(t *testing.T) {
 	list := listing{heading: "kept since " + at, columns: "TIME"}
 	list.add(nil, at)
 	for watch, want := range map[bool]int{false: 0, true: 2} {
-		commands := &commandTree{vocabulary: SlimCP.vocabulary(), format: formatTable, watch: watch}
-		if got := printedBy(t, commands, list); strings.Count(got, at) != want {
+		if got := printedWith(t, formatTable, ListOptions{Watched: watch}, list); strings.Count(got, at) != want {
 			t.Errorf("with watch %v:\n%s", watch, got)
 		}
 	}
@@ -48,8 +47,7 @@ func TestOnlyAWatchedTableHasWholeTimes(t *testing.T) {
 
 func TestASummaryNamesOneWordAtLeast(t *testing.T) {
 	long := strings.Repeat("x", 2*listWidth)
-	commands := &commandTree{vocabulary: SlimCP.vocabulary(), format: formatTable}
-	if got := commands.wordsCell([]string{long, "b"}, absent); got != long+" and 1 more" {
+	if got := wordsCell([]string{long, "b"}, absent, false); got != long+" and 1 more" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -18,14 +18,16 @@ import (
 
 // monitor prints events and log lines.
 type monitor struct {
-	streamFollower
+	printer          *Printer
+	command          *cobra.Command
+	follower         *streamFollower
 	logsRequest      slimcppb.LogsRequest
 	noLogs, noEvents bool
 	resumeFrom       *slimcppb.WatchResponse // the last response, to resume from; nil starts at the current index
 }
 
-func (t *commandTree) monitorCommand() *cobra.Command {
-	m := &monitor{streamFollower: streamFollower{tree: t}}
+func monitorCommand(c *Client, printer *Printer) *cobra.Command {
+	m := &monitor{printer: printer}
 	m.command = &cobra.Command{
 		Use:   "monitor",
 		Short: "Follow the events of the fleet and the log of a replica",
@@ -35,6 +37,7 @@ func (t *commandTree) monitorCommand() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return m.run() },
 	}
+	m.follower = c.NewFollower(m.command)
 	flags := m.command.Flags()
 	flags.StringVar(&m.logsRequest.Replica, "replica", "", "show the log of this member instead of the replica asked")
 	flags.StringVar(&m.logsRequest.Level, "level", "info", "lowest level of log lines: trace, debug, info, warn or error")
@@ -42,7 +45,7 @@ func (t *commandTree) monitorCommand() *cobra.Command {
 	flags.BoolVar(&m.noLogs, "no-logs", false, "show only events")
 	flags.BoolVar(&m.noEvents, "no-events", false, "show only log lines")
 	m.command.MarkFlagsMutuallyExclusive("no-logs", "no-events")
-	completeFlag(m.command, "replica", completeWith(t.replicaNames))
+	completeFlag(m.command, "replica", completeWith(replicaNames(c)))
 	completeFlag(m.command, "level", cobra.FixedCompletions(logLevels(), cobra.ShellCompDirectiveNoFileComp))
 	return m.command
 }
@@ -53,13 +56,13 @@ func (m *monitor) run() error {
 	}
 	streams, ctx := errgroup.WithContext(m.command.Context())
 	if !m.noEvents {
-		streams.Go(func() error { return m.follow(ctx, "watch", m.readEvents) })
+		streams.Go(func() error { return m.follower.follow(ctx, "watch", m.readEvents) })
 	}
 	if !m.noLogs {
 		streams.Go(func() error {
-			err := m.follow(ctx, "read the log", m.readLogs)
+			err := m.follower.follow(ctx, "read the log", m.readLogs)
 			if status.Code(err) == codes.PermissionDenied && !m.noEvents {
-				m.warn("showing only events: %v", err)
+				m.follower.warn("showing only events: %v", err)
 				return nil
 			}
 			return err
@@ -69,8 +72,8 @@ func (m *monitor) run() error {
 }
 
 // readEvents is the streamReader that prints events, resuming after the last response.
-func (m *monitor) readEvents(ctx context.Context, client slimcppb.MonitorServiceClient, opened func()) error {
-	stream, err := client.Watch(ctx, &slimcppb.WatchRequest{Index: m.resumeFrom.GetIndex(), Generation: m.resumeFrom.GetGeneration()})
+func (m *monitor) readEvents(ctx context.Context, api slimcppb.MonitorServiceClient, opened func()) error {
+	stream, err := api.Watch(ctx, &slimcppb.WatchRequest{Index: m.resumeFrom.GetIndex(), Generation: m.resumeFrom.GetGeneration()})
 	if err != nil {
 		return err
 	}
@@ -90,7 +93,7 @@ func (m *monitor) readEvents(ctx context.Context, client slimcppb.MonitorService
 		return nil
 	})
 	if status.Code(err) == codes.OutOfRange {
-		m.warn("some events are missing: the replica no longer has those after index %d", m.resumeFrom.GetIndex())
+		m.follower.warn("some events are missing: the replica no longer has those after index %d", m.resumeFrom.GetIndex())
 		m.resumeFrom = nil
 		return nil
 	}
@@ -98,15 +101,15 @@ func (m *monitor) readEvents(ctx context.Context, client slimcppb.MonitorService
 }
 
 // readLogs is the streamReader that prints a replica's log lines.
-func (m *monitor) readLogs(ctx context.Context, client slimcppb.MonitorServiceClient, opened func()) error {
-	stream, err := client.Logs(ctx, &m.logsRequest)
+func (m *monitor) readLogs(ctx context.Context, api slimcppb.MonitorServiceClient, opened func()) error {
+	stream, err := api.Logs(ctx, &m.logsRequest)
 	if err != nil {
 		return err
 	}
 	return receive(stream, func(response *slimcppb.LogsResponse) error {
 		opened()
 		if dropped := response.GetDropped(); dropped > 0 {
-			m.warn("%d log lines are missing: they came too fast", dropped)
+			m.follower.warn("%d log lines are missing: they came too fast", dropped)
 		}
 		if response.GetLine() == "" {
 			return nil
@@ -116,12 +119,12 @@ func (m *monitor) readLogs(ctx context.Context, client slimcppb.MonitorServiceCl
 }
 
 func (m *monitor) print(text string, message proto.Message, names ...string) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.tree.format == formatYAML {
-		if _, err := io.WriteString(m.command.OutOrStdout(), "---\n"); err != nil {
-			return err
+	return m.follower.WithOutput(func() error {
+		if m.printer.Format == formatYAML {
+			if _, err := io.WriteString(m.command.OutOrStdout(), "---\n"); err != nil {
+				return err
+			}
 		}
-	}
-	return Print(m.command, text+"\n", m.tree.format.document(message), names...)
+		return Print(m.command, text+"\n", m.printer.Format.document(message), names...)
+	})
 }

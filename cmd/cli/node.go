@@ -20,15 +20,17 @@ import (
 // processes use at once.
 const duplicateKey = "slimcp-duplicate-bin"
 
-func (t *commandTree) nodeCommand() *cobra.Command {
-	list := listCommand("List the nodes", t.listNodes)
-	t.addGroupFlag(list, "only the nodes of this `group`")
-	t.addSortFlag(list, t.nodeListing())
-	verbs := []*cobra.Command{list}
-	if t.vocabulary.isSlimCP {
-		verbs = append(verbs, t.showNodeCommand(), t.drainCommand(), t.undrainCommand(), t.forgetNodeCommand())
-		verbs = append(verbs, t.evictionCommands("Node", "ID", t.nodeNames)...)
-	}
+func nodeCommand(c *Client, printer *Printer) *cobra.Command {
+	l := newLister(c, printer)
+	list := l.stateCommand("List the nodes", func(command *cobra.Command) error { return listNodes(l, command) })
+	l.addGroupFlag(list, "only the nodes of this `group`")
+	l.addSortFlag(list, nodeListing())
+	node := nodeNoun(list, showNodeCommand(c, printer), drainCommand(c, printer), undrainCommand(c, printer), forgetNodeCommand(c, printer))
+	node.AddCommand(evictionCommands(c, printer, "Node", "ID", nodeNames(c))...)
+	return node
+}
+
+func nodeNoun(verbs ...*cobra.Command) *cobra.Command {
 	return nounCommand(&cobra.Command{
 		Use:     "node",
 		Aliases: []string{"n", "nodes", "instance"},
@@ -36,66 +38,63 @@ func (t *commandTree) nodeCommand() *cobra.Command {
 	}, verbs...)
 }
 
-func (t *commandTree) nodeListing() listing {
-	list := listing{
-		documentKey: "nodes", columns: "NODE_ID " + t.vocabulary.groupNoun.columnHeading + " STATUS ENDPOINT PUBLIC_ENDPOINT TLS AUTH",
-		wideColumns: "GROUP ENDPOINT TLS AUTH", upstreamWideColumns: "TLS AUTH", subjectColumn: "NODE_ID",
+func nodeListing() listing {
+	return listing{
+		documentKey: "nodes", columns: "NODE_ID GROUP STATUS ENDPOINT PUBLIC_ENDPOINT TLS AUTH SIDECAR",
+		wideColumns: "GROUP ENDPOINT TLS AUTH SIDECAR", subjectColumn: "NODE_ID",
 	}
-	if t.vocabulary.isSlimCP {
-		list.columns, list.wideColumns = list.columns+" SIDECAR", list.wideColumns+" SIDECAR"
-	}
-	return list
 }
 
-func (t *commandTree) fetchNodes(command *cobra.Command, action string) ([]*controlplanepb.NodeEntry, error) {
-	return fetchAll(t, command, action, &controlplanepb.NodeListRequest{}, client.ListNodes)
+func fetchNodes(c *Client, command *cobra.Command, action string) ([]*controlplanepb.NodeEntry, error) {
+	return c.FetchAll(command, action, &controlplanepb.NodeListRequest{}, API.ListNodes)
 }
 
-func (t *commandTree) fetchNodeRows(command *cobra.Command) (nodes []*slimcppb.NodeRow, err error) {
-	request := &controlplanepb.NodeListRequest{}
-	err = t.readRows(command, "list nodes", func(ctx context.Context, c client) (err error) {
-		nodes, err = receiveAll(c.ListNodeRows(ctx, request))
-		return err
-	}, func(ctx context.Context, c client) error {
-		var trailer metadata.MD
-		entries, err := receiveAll(c.ListNodes(ctx, request, grpc.Trailer(&trailer)))
-		nodes = mapSlice(entries, rows.NodeOfEntry)
-		for _, node := range nodes {
-			node.Duplicate = slices.Contains(trailer.Get(duplicateKey), node.GetEntry().GetId())
-		}
-		return err
-	})
+// nodeRowsOfEntries reads the nodes by upstream's API.
+func nodeRowsOfEntries(ctx context.Context, api API) ([]*slimcppb.NodeRow, error) {
+	var trailer metadata.MD
+	entries, err := receiveAll(api.ListNodes(ctx, &controlplanepb.NodeListRequest{}, grpc.Trailer(&trailer)))
+	nodes := mapSlice(entries, rows.NodeOfEntry)
+	for _, node := range nodes {
+		node.Duplicate = slices.Contains(trailer.Get(duplicateKey), node.GetEntry().GetId())
+	}
 	return nodes, err
 }
 
-func (t *commandTree) listNodes(command *cobra.Command) error {
-	nodes, err := t.fetchNodeRows(command)
+func warnOfDuplicate(command *cobra.Command, node *slimcppb.NodeRow) {
+	if node.GetDuplicate() {
+		warn(command, "two processes use the id "+printable(node.GetEntry().GetId())+`; "slim-cp status" shows their addresses`)
+	}
+}
+
+func listNodes(l *lister, command *cobra.Command) error {
+	var nodes []*slimcppb.NodeRow
+	err := l.readRows(command, "list nodes", func(ctx context.Context, api API) (err error) {
+		nodes, err = receiveAll(api.ListNodeRows(ctx, &controlplanepb.NodeListRequest{}))
+		return err
+	}, func(ctx context.Context, api API) (err error) {
+		nodes, err = nodeRowsOfEntries(ctx, api)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	list, connected := t.nodeListing(), 0
+	list, connected := nodeListing(), 0
 	for _, node := range nodes {
 		entry := node.GetEntry()
-		if !t.inGroup(entry.GetId()) {
+		if !l.group.acceptsNode(entry.GetId()) {
 			continue
 		}
-		if node.GetDuplicate() {
-			warn(command, "two processes use the id "+printable(entry.GetId())+`; "slim-cp status" shows their addresses`)
-		}
+		warnOfDuplicate(command, node)
 		if entry.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED {
 			connected++
 		}
-		if t.vocabulary.isSlimCP {
-			list.add(t.withRow(entry, node), nodeCells(node)...)
-		} else {
-			list.add(entry, upstreamNodeCells(entry)...)
-		}
+		list.add(l.withRow(entry, node), nodeCells(node)...)
 	}
 	list.heading = countText(len(list.items), "node") + " registered"
-	if t.vocabulary.isSlimCP && connected < len(list.items) {
+	if connected < len(list.items) {
 		list.heading += fmt.Sprintf(", %d connected", connected)
 	}
-	return t.print(command, list)
+	return l.print(command, list)
 }
 
 func nodeCells(node *slimcppb.NodeRow) []string {
@@ -126,23 +125,4 @@ func withMarks(state string, marks []string) string {
 		return state
 	}
 	return state + " (" + strings.Join(marks, ", ") + ")"
-}
-
-// upstreamNodeCells returns the cells that upstream's tool prints for a node.
-func upstreamNodeCells(entry *controlplanepb.NodeEntry) []string {
-	state := "Unknown"
-	switch entry.GetStatus() {
-	case controlplanepb.NodeStatus_NODE_STATUS_CONNECTED:
-		state = "Connected"
-	case controlplanepb.NodeStatus_NODE_STATUS_NOT_CONNECTED:
-		state = "NotConnected"
-	}
-	if len(entry.GetConnections()) == 0 {
-		return []string{entry.GetId(), entry.GetDomain(), state, absent, absent, absent, absent}
-	}
-	first := entry.GetConnections()[0]
-	return []string{
-		entry.GetId(), entry.GetDomain(), state, first.GetEndpoint(), optionalText(first.ExternalEndpoint),
-		strconv.FormatBool(first.GetTlsRequired()), enumText(first.GetAuthMethod()),
-	}
 }

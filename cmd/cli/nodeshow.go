@@ -16,24 +16,31 @@ import (
 const briefItems = 20
 
 // nodeIDCommand makes a command that takes the id of a node.
-func (t *commandTree) nodeIDCommand(verb, short string, run func(*cobra.Command, string) error) *cobra.Command {
-	return verbCommand(verb+" ID", short, func(command *cobra.Command, args []string) error { return run(command, args[0]) }, t.nodeNames)
+func nodeIDCommand(c *Client, verb, short string, run func(*cobra.Command, string) error) *cobra.Command {
+	return verbCommand(verb+" ID", short, func(command *cobra.Command, args []string) error { return run(command, args[0]) }, nodeNames(c))
 }
 
-func (t *commandTree) showNodeCommand() *cobra.Command {
-	command := t.nodeIDCommand("show", "Show a node's replica, endpoints, links, names and last events", func(command *cobra.Command, id string) error {
-		info, err := fetch(t, command, "show node", &slimcppb.GetNodeRequest{NodeId: id}, client.GetNode)
+// nodeReport formats the text of "node show".
+type nodeReport struct {
+	printer *Printer
+	verbose verboseFlag
+}
+
+func showNodeCommand(c *Client, printer *Printer) *cobra.Command {
+	r := &nodeReport{printer: printer}
+	command := nodeIDCommand(c, "show", "Show a node's replica, endpoints, links, names and last events", func(command *cobra.Command, id string) error {
+		info, err := c.Fetch(command, "show node", &slimcppb.GetNodeRequest{NodeId: id}, API.GetNode)
 		if err != nil {
 			return err
 		}
-		return t.printMessage(command, t.nodeText(info), info, info.GetNodeId())
+		return printer.Message(command, r.text(info), info, info.GetNodeId())
 	})
-	t.addVerboseFlag(command, fmt.Sprintf("list more than %d links and names, and the details of findings", briefItems))
-	t.addStaleFlag(command)
+	r.verbose.define(command, fmt.Sprintf("list more than %d links and names, and the details of findings", briefItems))
+	addStaleFlag(command)
 	return command
 }
 
-func (t *commandTree) nodeText(info *slimcppb.NodeInfo) string {
+func (r *nodeReport) text(info *slimcppb.NodeInfo) string {
 	var facts []string
 	fact := func(label, value string) {
 		if value != "" {
@@ -44,7 +51,7 @@ func (t *commandTree) nodeText(info *slimcppb.NodeInfo) string {
 	fact("State", info.GetState()+" since "+agoText(info.GetSinceUnixNanos()))
 	findings := ""
 	if all := info.GetFindings(); len(all) > 0 {
-		findings = "\n" + indented(fmt.Sprintf("Findings: %d", len(all)), t.findingLines(all))
+		findings = "\n" + indented(fmt.Sprintf("Findings: %d", len(all)), findingLines(all, r.verbose.isOn(r.printer)))
 	} else {
 		fact("Problem", info.GetProblem())
 	}
@@ -73,20 +80,20 @@ func (t *commandTree) nodeText(info *slimcppb.NodeInfo) string {
 	}
 	refusals := ""
 	if info.GetRefusalCount() > 0 {
-		refusals = t.formatSection("Refusals", info.GetRefusals(), info.GetRefusalCount())
+		refusals = r.formatSection("Refusals", info.GetRefusals(), info.GetRefusalCount())
 	}
 	return indented("Node "+info.GetNodeId(), facts) + findings +
-		t.formatSection("Endpoints", mapSlice(info.GetEndpoints(), endpointText), uint64(len(info.GetEndpoints()))) +
-		t.formatSection("Links", mapSlice(info.GetLinks(), t.nodeLinkText), info.GetLinkCount()) +
-		t.formatSection("Names", info.GetNames(), info.GetNameCount()) + refusals +
-		t.formatSection("Last events", mapSlice(info.GetEvents(), t.eventText), uint64(len(info.GetEvents())))
+		r.formatSection("Endpoints", mapSlice(info.GetEndpoints(), endpointText), uint64(len(info.GetEndpoints()))) +
+		r.formatSection("Links", mapSlice(info.GetLinks(), r.linkText), info.GetLinkCount()) +
+		r.formatSection("Names", info.GetNames(), info.GetNameCount()) + refusals +
+		r.formatSection("Last events", mapSlice(info.GetEvents(), r.eventText), uint64(len(info.GetEvents())))
 }
 
 // formatSection formats one section of "node show": a heading with the total number of items, and their
 // lines. Without verbose output it shows at most briefItems lines. Omitted items are summarised as "and
 // N more".
-func (t *commandTree) formatSection(heading string, lines []string, total uint64) string {
-	if !t.isVerbose() {
+func (r *nodeReport) formatSection(heading string, lines []string, total uint64) string {
+	if !r.verbose.isOn(r.printer) {
 		lines = lines[:min(len(lines), briefItems)]
 	}
 	if shown := uint64(len(lines)); total > shown {
@@ -111,13 +118,13 @@ func endpointText(detail *slimcppb.ConnectionDetail) string {
 	return strings.Join(words, ", ")
 }
 
-func (t *commandTree) nodeLinkText(link *slimcppb.NodeLink) string {
+func (r *nodeReport) linkText(link *slimcppb.NodeLink) string {
 	peer := cmp.Or(link.GetPeerNodeId(), "group "+link.GetPeerGroup())
 	direction := "from " + peer
 	if link.GetOutgoing() {
 		direction = "to " + peer + " at " + link.GetEndpoint()
 	}
-	text := t.onlyWide("%s ", link.GetLinkId()) + link.GetStatus() + " " + direction
+	text := r.printer.OnlyWide("%s ", link.GetLinkId()) + link.GetStatus() + " " + direction
 	if detail := link.GetDetail(); detail != "" {
 		text += ": " + detail
 	}
@@ -133,4 +140,8 @@ func agoText(nanos int64) string {
 		return "an unknown time"
 	}
 	return fmt.Sprintf("%s (%v ago)", nanosText(nanos), max(time.Since(time.Unix(0, nanos)), 0).Round(time.Second))
+}
+
+func (r *nodeReport) eventText(event *slimcppb.Event) string {
+	return strings.TrimSpace(strings.Join(eventRow(r.printer, event), " "))
 }

@@ -15,7 +15,15 @@ import (
 // that are all lost.
 const pingTimeout = 30 * time.Second
 
-func (t *commandTree) pingCommand() *cobra.Command {
+// pinger is "ping".
+type pinger struct {
+	client  *Client
+	printer *Printer
+	verbose verboseFlag
+}
+
+func pingCommand(c *Client, printer *Printer) *cobra.Command {
+	p := &pinger{client: c, printer: printer}
 	var names []string
 	request := &slimcppb.PingRequest{}
 	command := &cobra.Command{
@@ -24,7 +32,7 @@ func (t *commandTree) pingCommand() *cobra.Command {
 		Long: "Send real messages between two groups or nodes. At each end a sidecar acts as an application of its node for a moment. " +
 			"The messages obey segments and rules for names.\n\n" +
 			"Exit codes: 0 all were answered, 1 no answer or a node cannot take part, 2 usage, 4 a message was lost.",
-		Args: namedArgs("FROM TO"), ValidArgsFunction: completeArgs(t.groupNames, t.groupNames),
+		Args: namedArgs("FROM TO"), ValidArgsFunction: completeArgs(groupNames(c), groupNames(c)),
 		RunE: func(command *cobra.Command, args []string) error {
 			if request.From, request.To = args[0], args[1]; len(names) > 2 || request.Count == 0 {
 				return usageErrorf("accepted are one or two of --name, and a --count from 1 to 100")
@@ -32,20 +40,20 @@ func (t *commandTree) pingCommand() *cobra.Command {
 			if len(names) > 0 {
 				request.FromName, request.ToName = names[0], names[len(names)-1]
 			}
-			return t.ping(command, request)
+			return p.run(command, request)
 		},
 	}
 	command.Flags().StringArrayVar(&names, "name", nil, "the `name` of both applications; given twice, that at FROM and that at TO (default GROUP/slim-cp/ping)")
 	command.Flags().Uint32Var(&request.Count, "count", 10, "how many messages are sent, 20 a second")
-	t.addVerboseFlag(command, "if messages are lost, also list each step in both directions")
+	p.verbose.define(command, "if messages are lost, also list each step in both directions")
 	completeFlag(command, "name", cobra.NoFileCompletions)
 	return command
 }
 
-func (t *commandTree) ping(command *cobra.Command, request *slimcppb.PingRequest) error {
+func (p *pinger) run(command *cobra.Command, request *slimcppb.PingRequest) error {
 	var answer *slimcppb.PingResponse
-	err := t.connect(command, pingTimeout, "ping", func(ctx context.Context, c client) (err error) {
-		answer, err = c.Ping(ctx, request)
+	err := p.client.Connect(command, pingTimeout, "ping", func(ctx context.Context, api API) (err error) {
+		answer, err = api.Ping(ctx, request)
 		return err
 	})
 	if err != nil {
@@ -59,8 +67,8 @@ func (t *commandTree) ping(command *cobra.Command, request *slimcppb.PingRequest
 		ms := func(at int) float64 { return float64(trips[at]) / 1000 }
 		lines = append(lines, fmt.Sprintf("round trips: min %.1f ms, median %.1f ms, max %.1f ms", ms(0), ms(n/2), ms(n-1)))
 	}
-	lines = append(lines, t.traceLines(answer.GetFindings(), answer.GetOutline(), answer.GetLines())...)
-	if err := t.printVerdict(command, lost == 0, heading, lines, answer); err != nil || lost == 0 {
+	lines = append(lines, traceLines(answer.GetFindings(), answer.GetOutline(), answer.GetLines(), p.verbose.isOn(p.printer))...)
+	if err := p.printer.Verdict(command, lost == 0, heading, lines, answer); err != nil || lost == 0 {
 		return err
 	}
 	return notConverged(fmt.Sprintf("%d of %d messages were lost", lost, answer.GetSent()))

@@ -31,8 +31,8 @@ func (j *groupJoin) redeem(ctx context.Context, line *slimcppb.InvitationLine) (
 		return false, err
 	}
 	j.response, j.dialRoute = last.Answer, last.Route
-	// Use only the reason of a callError: its hints are about flags that this command does not use.
-	failed := "redeem the invitation at " + last.Address + ": " + (&callError{timeout: limit, cause: err}).reason()
+	// Give only the reason: the client's hints are about flags that this command does not use.
+	failed := "redeem the invitation at " + last.Address + ": " + FailureReason(err, limit)
 	switch status.Code(err) {
 	case codes.OK:
 		return false, nil

@@ -18,11 +18,11 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// previewRestore implements "snapshot restore --dry-run". It fetches the cluster's state, and merges the
+// preview implements "snapshot restore --dry-run". It fetches the cluster's state, and merges the
 // file with it as the leader would. The file is not sent, so no replica can restore it by mistake.
-func (t *commandTree) previewRestore(command *cobra.Command, file checkedSnapshot, force bool) error {
+func (r *snapshotRestore) preview(command *cobra.Command, file checkedSnapshot) error {
 	path, info := file.name(), file.info
-	now, err := t.clusterStatus(command, "compare "+path)
+	now, err := clusterStatus(r.client, command, "compare "+path)
 	switch {
 	case err != nil:
 		return err
@@ -35,7 +35,7 @@ func (t *commandTree) previewRestore(command *cobra.Command, file checkedSnapsho
 	case now.GetLeaderId() == "":
 		return fmt.Errorf("%s: the cluster has no leader, which a restore needs", path)
 	}
-	present, err := t.fetchState(command, "compare "+path)
+	present, err := fetchState(r.client, command, "compare "+path)
 	if err != nil {
 		return err
 	}
@@ -47,21 +47,21 @@ func (t *commandTree) previewRestore(command *cobra.Command, file checkedSnapsho
 		}
 		return secret, err
 	}
-	merged, err := fsm.RewriteSnapshot(io.Discard, file.reader(), present, fsm.RestoreOptions{Now: time.Now(), Force: force, Secrets: checkKey})
+	merged, err := fsm.RewriteSnapshot(io.Discard, file.reader(), present, fsm.RestoreOptions{Now: time.Now(), Force: r.force, Secrets: checkKey})
 	if err != nil {
 		return fmt.Errorf("%s would be refused: %w", path, err)
 	}
 	warnings = slices.Concat(warnings, merged.RestoreWarnings(), accessWarnings(fleetdoc.Show(present), file))
-	at := t.onlyWide(" at generation %d, index %d", now.GetGeneration(), now.GetIndex())
+	at := r.printer.OnlyWide(" at generation %d, index %d", now.GetGeneration(), now.GetIndex())
 	heading := "Nothing was changed. Would replace the state" + at + " by " + path
-	return t.printSnapshot(command, file.source, heading, withWarnings(snapshotInfoProto(info), warnings))
+	return printSnapshot(r.printer, command, file.source, heading, withWarnings(snapshotInfoProto(info), warnings))
 }
 
 // fetchState returns a copy of the cluster's state.
-func (t *commandTree) fetchState(command *cobra.Command, action string) (*fsm.View, error) {
+func fetchState(c *Client, command *cobra.Command, action string) (*fsm.View, error) {
 	var content bytes.Buffer
-	err := t.connect(command, defaultLongWait, action, func(ctx context.Context, c client) error {
-		stream, err := c.SaveSnapshot(ctx, &slimcppb.SaveSnapshotRequest{})
+	err := c.Connect(command, defaultLongWait, action, func(ctx context.Context, api API) error {
+		stream, err := api.SaveSnapshot(ctx, &slimcppb.SaveSnapshotRequest{})
 		if err != nil {
 			return err
 		}

@@ -13,34 +13,54 @@ const everyNode = "*"
 // nodeIDFlag is the flag that selects a node whose own tables are queried.
 const nodeIDFlag = "node-id"
 
-func (t *commandTree) routeCommand() *cobra.Command {
-	var (
-		nodeID string
-		filter filterFlags
-	)
-	list := listCommand("List the routes of the control plane, or with -n those that one node has installed", func(command *cobra.Command) error {
+func routeCommand(c *Client, printer *Printer) *cobra.Command {
+	l := &routeList{lister: newLister(c, printer), showsRefused: true}
+	list := l.command(slimCPFilterNames, l.run)
+	l.addGroupFlag(list, "only the routes that this `group` has, and the names that it announces")
+	l.addSortFlag(list, routeListing())
+	l.addWatchFlag(list)
+	addStaleFlag(list)
+	return routeNoun(list)
+}
+
+func routeNoun(list *cobra.Command) *cobra.Command {
+	return nounCommand(&cobra.Command{Use: "route", Short: "Routes to application names"}, list)
+}
+
+// routeList is "route list".
+type routeList struct {
+	*lister
+	filter filterFlags
+	nodeID string
+	// showsRefused is true if an announcement that a rule refuses is listed even without --all, since an
+	// application waits for it in vain.
+	showsRefused bool
+}
+
+// command builds "route list" with the flags that both programs have. listAll runs it without --node-id.
+func (l *routeList) command(names filterNames, listAll func(*cobra.Command) error) *cobra.Command {
+	const short = "List the routes of the control plane, or with -n those that one node has installed"
+	list := listCommand(short, func(command *cobra.Command) error {
 		if !command.Flags().Changed(nodeIDFlag) {
-			return t.listRoutes(command, filter)
+			return listAll(command)
 		}
-		for _, name := range []string{t.vocabulary.originFlag, t.vocabulary.targetFlag, "all", groupFlag} {
+		for _, name := range []string{names.origin, names.target, "all", groupFlag} {
 			if command.Flags().Changed(name) {
 				return usageErrorf("--%s and --%s exclude each other", nodeIDFlag, name)
 			}
 		}
-		return t.listNodeRoutes(command, nodeID)
+		return listNodeRoutes(l.lister, command, l.nodeID)
 	})
-	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "ask this node for its own table")
-	completeFlag(list, nodeIDFlag, completeWith(t.nodeNames))
-	filter.define(list, t)
-	t.addGroupFlag(list, "only the routes that this `group` has, and the names that it announces")
-	t.addSortFlag(list, routeListing())
-	return nounCommand(&cobra.Command{Use: "route", Short: "Routes to application names"}, list)
+	list.Flags().StringVarP(&l.nodeID, nodeIDFlag, "n", "", "ask this node for its own table")
+	completeFlag(list, nodeIDFlag, completeWith(nodeNames(l.client)))
+	l.filter.define(list, l.client, names)
+	return list
 }
 
 // listNodeRoutes prints one row per route and connection; the heading counts
 // routes.
-func (t *commandTree) listNodeRoutes(command *cobra.Command, nodeID string) error {
-	answer, err := fetch(t, command, "list routes of "+nodeID, &controlplanepb.Node{Id: nodeID}, client.ListNodeRoutes)
+func listNodeRoutes(l *lister, command *cobra.Command, nodeID string) error {
+	answer, err := l.client.Fetch(command, "list routes of "+nodeID, &controlplanepb.Node{Id: nodeID}, API.ListNodeRoutes)
 	if err != nil {
 		return err
 	}
@@ -51,9 +71,9 @@ func (t *commandTree) listNodeRoutes(command *cobra.Command, nodeID string) erro
 		name := nameText(route.GetName(), absent)
 		if added := list.add(route, name, absent, absent, absent); len(route.GetConnections()) > 0 {
 			added.rows = mapSlice(route.GetConnections(), func(connection *controllerpb.ConnectionEntry) []string {
-				return []string{name, connectionType(connection.GetConnectionType()), connectionEndpoint(connection), t.orAbsent(optionalText(connection.LinkId))}
+				return []string{name, connectionType(connection.GetConnectionType()), connectionEndpoint(connection), l.printer.OptionalCell(optionalText(connection.LinkId))}
 			})
 		}
 	}
-	return t.print(command, list)
+	return l.print(command, list)
 }

@@ -19,11 +19,10 @@ func routeListing() listing {
 	}
 }
 
-// routeList turns routes into rows as they arrive, and counts them for the heading. There may be millions.
-type routeList struct {
-	tree   *commandTree
-	filter filterFlags
-	output *listOutput
+// routeRows turns routes into rows as they arrive, and counts them for the heading. There may be millions.
+type routeRows struct {
+	list   *routeList
+	writer *listOutput
 
 	hidden                                     hiddenCounts
 	received, listed, routes, refused, deleted int
@@ -35,110 +34,112 @@ type routeList struct {
 
 type routeKey struct{ node, link, name string }
 
-func (t *commandTree) listRoutes(command *cobra.Command, filter filterFlags) error {
+func (l *routeList) run(command *cobra.Command) error {
 	list := routeListing()
-	if _, _, err := list.sortColumn(t.sortBy); err != nil {
+	if err := list.CheckSort(l.options.SortBy); err != nil {
 		return err
 	}
-	var routes *routeList
+	var routes *routeRows
 	// Each attempt begins anew, since a replica may fail in the middle of the list.
-	begin := func() {
-		routes = &routeList{tree: t, filter: filter, hidden: hiddenCounts{}}
-		routes.output, _ = t.newListOutput(command, list) // Its only error is that of sortColumn.
-		if t.tableStyle(command).fitToWidth {
-			routes.deletedRows = map[[3]string]bool{}
-		}
-	}
-	request := &controlplanepb.RouteListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target}
-	err := t.readRows(command, "list routes", func(ctx context.Context, c client) error {
-		begin()
-		stream, err := c.ListRoutePages(ctx, request)
+	err := l.readRows(command, "list routes", func(ctx context.Context, api API) error {
+		routes = l.newRows(command)
+		stream, err := api.ListRoutePages(ctx, l.request())
 		return receiveEach(stream, err, func(page *slimcppb.RoutePage) {
 			for _, route := range page.GetEntries() {
 				routes.add(route)
 			}
 		})
-	}, func(ctx context.Context, c client) error {
-		begin()
-		stream, err := c.ListRoutes(ctx, request)
-		return receiveEach(stream, err, routes.add)
+	}, func(ctx context.Context, api API) error {
+		routes = l.newRows(command)
+		return routes.addEntries(ctx, api)
 	})
-	t.lacksRows = false // A page has nothing but upstream's entries.
+	l.lacksRows = false // A page has nothing but upstream's entries.
 	if err == nil && routes.received == 0 {
-		err = t.checkFilter(command, "list routes", filter)
+		err = l.filter.check(command, l.client, "list routes")
 	}
 	if err != nil {
 		return err
 	}
-	list.heading, list.footer = routes.heading(), t.routesLegend()
-	return t.finish(command, routes.output, list)
+	list.heading, list.footer = routes.heading(), routesLegend(l.printer.Format)
+	return l.finish(command, routes.writer, list)
 }
 
-func (l *routeList) add(route *controlplanepb.RouteEntry) {
-	t, source, dest := l.tree, route.GetSourceNodeId(), route.GetDestNodeId()
-	l.received++
-	if !t.inGroup(source) && (source != everyNode || !t.inGroup(dest)) {
+func (l *routeList) request() *controlplanepb.RouteListRequest {
+	return &controlplanepb.RouteListRequest{SrcNodeId: l.filter.origin, DestNodeId: l.filter.target}
+}
+
+func (l *routeList) newRows(command *cobra.Command) *routeRows {
+	routes := &routeRows{list: l, hidden: hiddenCounts{}}
+	routes.writer, _ = l.printer.NewListWriter(command, routeListing(), l.options) // Its only error is that of CheckSort.
+	if routes.writer.Abbreviates() {
+		routes.deletedRows = map[[3]string]bool{}
+	}
+	return routes
+}
+
+// addEntries reads the routes by upstream's API.
+func (r *routeRows) addEntries(ctx context.Context, api API) error {
+	stream, err := api.ListRoutes(ctx, r.list.request())
+	return receiveEach(stream, err, r.add)
+}
+
+func (r *routeRows) add(route *controlplanepb.RouteEntry) {
+	group, source, dest := &r.list.group, route.GetSourceNodeId(), route.GetDestNodeId()
+	r.received++
+	if !group.acceptsNode(source) && (source != everyNode || !group.acceptsNode(dest)) {
 		return
 	}
 	status := statusText(route.GetStatus())
-	// slim-cp lists an announcement that a rule refuses even without --all: an application waits for it in vain.
-	refused := t.vocabulary.isSlimCP && source == everyNode && route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_FAILED
-	if !refused && !l.hidden.shows(l.filter, status) {
+	refused := r.list.showsRefused && source == everyNode && route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_FAILED
+	if !refused && !r.hidden.shows(r.list.filter, status) {
 		return
 	}
 	name, deleted := nameText(route.GetName(), ""), route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_DELETED
-	l.listed++
+	r.listed++
 	switch key := (routeKey{source, route.GetLinkId(), name}); {
 	case refused:
-		l.refused++
+		r.refused++
 	case source == everyNode:
 	case deleted:
-		l.deleted++
-	case key != l.last:
-		l.routes, l.last = l.routes+1, key
+		r.deleted++
+	case key != r.last:
+		r.routes, r.last = r.routes+1, key
 	}
-	if deleted && l.deletedRows != nil { // Each ping leaves a deleted route, and such routes look alike once their ids are abbreviated.
+	if deleted && r.deletedRows != nil { // Each ping leaves a deleted route, and such routes look alike once their ids are abbreviated.
 		row := [3]string{source, dest, abbreviate(name)}
-		if l.deletedRows[row] {
+		if r.deletedRows[row] {
 			return
 		}
-		l.deletedRows[row] = true
+		r.deletedRows[row] = true
 	}
 	item := listItem{entry: route, name: name}
-	if l.output.needsCells() {
+	if r.writer.needsCells() {
 		item.rows = [][]string{{
 			source, orAbsent(dest), cmp.Or(name, "None"), status,
 			orAbsent(route.GetLinkId()), secondsText(route.GetLastUpdated()), orAbsent(route.GetStatusMsg()),
 		}}
 	}
-	l.output.add(item)
+	r.writer.add(item)
 }
 
-// heading returns the heading of the list of routes. slim-cp counts routes as "status" does: one for each
-// node, link and name, however many nodes announce the name. slimctl counts rows as upstream does, and
-// each announcer has its own row.
-func (l *routeList) heading() string {
-	if !l.tree.vocabulary.isSlimCP {
-		return fmt.Sprintf("Routes: %d (%s)", l.listed, l.filter.statusesText())
+// heading returns the heading of the list of routes. It counts routes as "status" does: one for each
+// node, link and name, however many nodes announce the name.
+func (r *routeRows) heading() string {
+	heading := fmt.Sprintf("Routes: %d (%s)", r.routes, r.list.filter.statusesText())
+	if !r.list.filter.all && (len(r.hidden) > 0 || r.refused > 0) {
+		heading = fmt.Sprintf("Routes: %d applied", r.routes)
 	}
-	heading := fmt.Sprintf("Routes: %d (%s)", l.routes, l.filter.statusesText())
-	if !l.filter.all && (len(l.hidden) > 0 || l.refused > 0) {
-		heading = fmt.Sprintf("Routes: %d applied", l.routes)
+	heading += formatNonZero(", and %d refused announcement(s)", r.refused)
+	if len(r.hidden) > 0 {
+		heading += "; --all also shows " + r.hidden.String()
 	}
-	heading += formatNonZero(", and %d refused announcement(s)", l.refused)
-	if len(l.hidden) > 0 {
-		heading += "; --all also shows " + l.hidden.String()
-	}
-	return heading + formatNonZero(", deleted: %d", l.deleted)
+	return heading + formatNonZero(", deleted: %d", r.deleted)
 }
 
 // routesLegend returns the footer of the list of routes. It explains what a row means, since the list
 // has more rows than its heading counts routes.
-func (t *commandTree) routesLegend() []string {
-	switch {
-	case !t.vocabulary.isSlimCP:
-		return nil
-	case t.format == formatTable:
+func routesLegend(chosen format) []string {
+	if chosen == formatTable {
 		return []string{"A row with SOURCE * is no route: it only says where a name is."}
 	}
 	return []string{

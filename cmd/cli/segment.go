@@ -9,59 +9,79 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-func (t *commandTree) segmentCommand() *cobra.Command {
-	list := listCommand("List the segments", t.listSegments)
-	t.addGroupFlag(list, "only the segments with this `group`, and in them only its links")
-	t.addSortFlag(list, t.segmentListing())
-	t.addVerboseFlag(list, "list all groups and links of each segment")
+func segmentCommand(c *Client, printer *Printer) *cobra.Command {
+	l := &segmentList{lister: newLister(c, printer), word: groupNoun(), hasCountKeys: true}
+	list := l.stateCommand("List the segments", l.run)
+	l.addGroupFlag(list, "only the segments with this `group`, and in them only its links")
+	l.addSortFlag(list, l.listing())
+	l.verbose.define(list, "list all groups and links of each segment")
+	return segmentNoun(c, printer, groupNoun(), list)
+}
+
+// segmentNoun builds "segment" around a program's own list command.
+func segmentNoun(c *Client, printer *Printer, word groupTermAndRPCs, list *cobra.Command) *cobra.Command {
 	add := verbCommand("add NAME", "Add a segment", func(command *cobra.Command, args []string) error {
-		return submitAndPrint(t, command, "add segment "+args[0], &controlplanepb.AddSegmentRequest{Name: args[0]}, client.AddSegment, "Segment '"+args[0]+"' added", args[0])
+		name := args[0]
+		request := &controlplanepb.AddSegmentRequest{Name: name}
+		return submitAndPrint(c, printer, command, "add segment "+name, request, API.AddSegment, "Segment '"+name+"' added", name)
 	})
 	remove := removeCommand("NAME", "Remove a segment with its links", func(command *cobra.Command, args []string) error {
-		return submitAndPrint(t, command, "remove segment "+args[0], &controlplanepb.RemoveSegmentRequest{Name: args[0]}, client.RemoveSegment, "Segment '"+args[0]+"' removed", args[0])
-	}, t.segmentNames)
+		name := args[0]
+		request := &controlplanepb.RemoveSegmentRequest{Name: name}
+		return submitAndPrint(c, printer, command, "remove segment "+name, request, API.RemoveSegment, "Segment '"+name+"' removed", name)
+	}, segmentNames(c))
 	return nounCommand(&cobra.Command{
 		Use:   "segment",
-		Short: "Segments: separate topologies over the " + t.vocabulary.groupNoun.singular + "s",
+		Short: "Segments: separate topologies over the " + word.singular + "s",
 	}, list, add, remove)
 }
 
-func (t *commandTree) fetchSegments(command *cobra.Command) ([]*controlplanepb.SegmentEntry, error) {
-	answer, err := fetch(t, command, "list segments", &controlplanepb.SegmentListRequest{}, client.ListSegments)
+func fetchSegments(c *Client, command *cobra.Command) ([]*controlplanepb.SegmentEntry, error) {
+	answer, err := c.Fetch(command, "list segments", &controlplanepb.SegmentListRequest{}, API.ListSegments)
 	return answer.GetSegments(), err
 }
 
-func (t *commandTree) segmentListing() listing {
-	word := t.vocabulary.groupNoun
-	counts := word.columnHeading + "_COUNT LINK_COUNT"
-	return listing{documentKey: "segments", columns: "SEGMENT " + word.pluralHeading + " LINKS " + counts, wideColumns: counts, upstreamWideColumns: counts, listColumns: "GROUPS LINKS"}
+// segmentList is "segment list".
+type segmentList struct {
+	*lister
+	word groupTermAndRPCs
+	// hasCountKeys is true if a segment's document also has the numbers of its groups and links.
+	hasCountKeys bool
 }
 
-func (t *commandTree) listSegments(command *cobra.Command) error {
-	segments, err := t.fetchSegments(command)
+func (l *segmentList) listing() listing {
+	counts := l.word.columnHeading + "_COUNT LINK_COUNT"
+	return listing{
+		documentKey: "segments", columns: "SEGMENT " + l.word.pluralHeading + " LINKS " + counts,
+		wideColumns: counts, upstreamWideColumns: counts, listColumns: "GROUPS LINKS",
+	}
+}
+
+func (l *segmentList) run(command *cobra.Command) error {
+	segments, err := fetchSegments(l.client, command)
 	if err != nil {
 		return err
 	}
-	if t.groupFilter != "" {
+	if l.group.name != "" {
 		segments = filterSlice(segments, func(segment *controlplanepb.SegmentEntry) bool {
-			return slices.Contains(segment.GetDomains(), t.groupFilter)
+			return slices.Contains(segment.GetDomains(), l.group.name)
 		})
 		for _, segment := range segments {
 			segment.Edges = filterSlice(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) bool {
-				return edge.GetDomainA() == t.groupFilter || edge.GetDomainB() == t.groupFilter
+				return edge.GetDomainA() == l.group.name || edge.GetDomainB() == l.group.name
 			})
 		}
 	}
-	list := t.segmentListing()
+	list := l.listing()
 	list.heading = countText(len(segments), "segment")
 	for _, segment := range segments {
 		groups := segment.GetDomains()
 		edges := mapSlice(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) string { return pairText(edge.GetDomainA(), edge.GetDomainB()) })
 		var entry any = segment
-		if t.vocabulary.isSlimCP {
+		if l.hasCountKeys {
 			entry = extended{segment, map[string]any{"group_count": len(groups), "link_count": len(edges)}}
 		}
-		list.add(entry, segment.GetName(), t.wordsCell(groups, absent), t.wordsCell(edges, absent), strconv.Itoa(len(groups)), strconv.Itoa(len(edges)))
+		list.add(entry, segment.GetName(), l.wordsCell(groups, absent), l.wordsCell(edges, absent), strconv.Itoa(len(groups)), strconv.Itoa(len(edges)))
 	}
-	return t.print(command, list)
+	return l.print(command, list)
 }

@@ -71,14 +71,14 @@ func (s *serverPool) close() {
 func (s *serverPool) current() endpoint { return s.endpoints[s.currentIndex] }
 
 // call runs a call against one server after the other, until a server is available or all have been tried.
-func (s *serverPool) call(ctx context.Context, call func(context.Context, client) error) error {
+func (s *serverPool) call(ctx context.Context, call func(context.Context, API) error) error {
 	s.skipped = nil
 	for {
 		connection, err := s.connection(s.currentIndex)
 		if err != nil {
 			return err
 		}
-		err = call(ctx, newClient(connection, s.current()))
+		err = call(ctx, newAPI(connection, s.current()))
 		if len(s.skipped) == len(s.endpoints)-1 || ctx.Err() != nil || !shouldFailOver(err) {
 			return err
 		}
@@ -104,6 +104,9 @@ func (s *serverPool) connection(at int) (*grpc.ClientConn, error) {
 func shouldFailOver(err error) bool {
 	return status.Code(err) == codes.Unavailable && !errors.As(err, new(*noFailoverError))
 }
+
+// WithoutFailover marks the error of a call after which no other server may be tried.
+func WithoutFailover(cause error) error { return &noFailoverError{cause} }
 
 // noFailoverError wraps an error after which no other server is tried, because data was sent that must not
 // be sent twice.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -53,8 +54,9 @@ func storageSettings(ctx context.Context, command *cobra.Command) (settings conf
 	return settings, nil
 }
 
-func (t *commandTree) snapshotListCommand() *cobra.Command {
+func snapshotListCommand(c *Client, printer *Printer) *cobra.Command {
 	var withVersions bool
+	l := newLister(c, printer)
 	command := &cobra.Command{
 		Use:   "list URL",
 		Short: "List the snapshots that replicas have uploaded",
@@ -65,7 +67,7 @@ func (t *commandTree) snapshotListCommand() *cobra.Command {
 			if !bucket.IsURL(args[0]) {
 				return usageErrorf("%q is no place in a bucket: accepted: s3://BUCKET/PATH", args[0])
 			}
-			return t.withStorage(command, args[0], func(ctx context.Context, storage *bucket.Storage) error {
+			return withStorage(c, command, args[0], func(ctx context.Context, storage *bucket.Storage) error {
 				objects, err := storage.List(ctx, args[0], withVersions)
 				if err != nil {
 					return err
@@ -74,11 +76,13 @@ func (t *commandTree) snapshotListCommand() *cobra.Command {
 				if err != nil {
 					warn(command, "the path may have further histories: "+oneLine(err.Error()))
 				}
-				return t.print(command, objectListing(objects, newest, t.format == formatWide))
+				return l.print(command, objectListing(objects, newest, printer.Format == formatWide))
 			})
 		},
 	}
 	command.Flags().BoolVar(&withVersions, "versions", false, "list each version, also of deleted objects; inspect and restore take these URLs")
+	l.addWatchFlag(command)
+	addStaleFlag(command)
 	return withBucketFlags(command)
 }
 
@@ -111,8 +115,8 @@ func objectListing(objects, newest []bucket.Object, isWide bool) listing {
 }
 
 // withStorage calls use with the storage that the flags and the environment name. url begins the text of an error.
-func (t *commandTree) withStorage(command *cobra.Command, url string, use func(context.Context, *bucket.Storage) error) error {
-	ctx, cancel := t.snapshotReadContext(command)
+func withStorage(c *Client, command *cobra.Command, url string, use func(context.Context, *bucket.Storage) error) error {
+	ctx, cancel := snapshotReadContext(c, command)
 	defer cancel()
 	settings, err := storageSettings(ctx, command)
 	if err != nil {
@@ -137,8 +141,8 @@ func (t *commandTree) withStorage(command *cobra.Command, url string, use func(c
 }
 
 // downloadSnapshot downloads the object that a URL names, or else the newest below its path.
-func (t *commandTree) downloadSnapshot(command *cobra.Command, url string) (file checkedSnapshot, err error) {
-	err = t.withStorage(command, url, func(ctx context.Context, storage *bucket.Storage) (err error) {
+func downloadSnapshot(c *Client, command *cobra.Command, url string) (file checkedSnapshot, err error) {
+	err = withStorage(c, command, url, func(ctx context.Context, storage *bucket.Storage) (err error) {
 		if bucket.IsObjectURL(url) {
 			file, err = download(ctx, storage, url)
 			return err
@@ -248,7 +252,7 @@ func describeObject(ctx context.Context, storage *bucket.Storage, url string) st
 	}
 	counts := []string{"last change: " + nanosText(snapshotInfoProto(info).GetTimeUnixNanos())}
 	for _, kind := range info.Records {
-		if isWordIn(kind.Kind, mainRecordKinds) {
+		if slices.Contains(mainRecordKinds, kind.Kind) {
 			counts = append(counts, fmt.Sprintf("%s: %d", kind.Kind, kind.Count))
 		}
 	}

@@ -45,11 +45,11 @@ func receiveStream(source string, stream io.Reader) (checkedSnapshot, error) {
 }
 
 // openSnapshot opens a snapshot once, and verifies it.
-func (t *commandTree) openSnapshot(command *cobra.Command, source string) (file checkedSnapshot, err error) {
+func openSnapshot(c *Client, command *cobra.Command, source string) (file checkedSnapshot, err error) {
 	if bucket.IsURL(source) {
-		file, err = t.downloadSnapshot(command, source)
+		file, err = downloadSnapshot(c, command, source)
 	} else {
-		file, err = t.openSnapshotFile(command, source)
+		file, err = openSnapshotFile(c, command, source)
 	}
 	if err != nil {
 		return file, err
@@ -63,19 +63,19 @@ func (t *commandTree) openSnapshot(command *cobra.Command, source string) (file 
 	return file, err
 }
 
-func (t *commandTree) openSnapshotFile(command *cobra.Command, path string) (checkedSnapshot, error) {
+func openSnapshotFile(c *Client, command *cobra.Command, path string) (checkedSnapshot, error) {
 	if stat, err := os.Stat(path); err == nil && stat.Mode().IsRegular() && path != input.Stdin {
 		opened, err := os.Open(path) //nolint:gosec // The user names the file.
 		return checkedSnapshot{source: path, content: opened, size: stat.Size(), close: func() { _ = opened.Close() }}, err
 	}
-	ctx, cancel := t.snapshotReadContext(command)
+	ctx, cancel := snapshotReadContext(c, command)
 	defer cancel()
 	return input.Stream(ctx, path, input.Snapshot, func(stream io.Reader) (checkedSnapshot, error) { return receiveStream(path, stream) })
 }
 
 // snapshotReadContext returns the context for reading a snapshot, which ends after --timeout or defaultLongWait.
-func (t *commandTree) snapshotReadContext(command *cobra.Command) (context.Context, context.CancelFunc) {
-	ctx, cancel := t.fileReadContext(command)
+func snapshotReadContext(c *Client, command *cobra.Command) (context.Context, context.CancelFunc) {
+	ctx, cancel := c.FileReadContext(command)
 	if _, given := ctx.Deadline(); given {
 		return ctx, cancel
 	}

@@ -29,15 +29,33 @@ const (
 // noLeaderReason is the reason in the ErrorInfo of a call that has failed for lack of a leader.
 const noLeaderReason = "NO_LEADER"
 
-func (t *commandTree) addStaleFlag(command *cobra.Command) {
-	command.Flags().BoolVar(&t.allowStale, "stale", false,
-		"show the replica's own copy, which may be old and needs no leader; its age goes to standard error")
+// staleFlag lets a command show a replica's own copy of the state.
+const staleFlag = "stale"
+
+// staleReadAnnotation marks the flag of addStaleFlag. A command with its own --stale, such as "snapshot save",
+// sends the value in its request instead.
+const staleReadAnnotation = "stale-read"
+
+// addStaleFlag gives a command the flag --stale, with which all its calls ask for a stale read.
+func addStaleFlag(command *cobra.Command) {
+	command.Flags().Bool(staleFlag, false, "show the replica's own copy, which may be old and needs no leader; its age goes to standard error")
+	command.Flags().Lookup(staleFlag).Annotations = map[string][]string{staleReadAnnotation: nil}
+}
+
+// wantsStale reports whether the flag of addStaleFlag is turned on.
+func wantsStale(command *cobra.Command) bool {
+	flag := command.Flags().Lookup(staleFlag)
+	if flag == nil {
+		return false
+	}
+	_, isStaleRead := flag.Annotations[staleReadAnnotation]
+	return isStaleRead && flag.Value.String() == "true"
 }
 
 // withStaleHint points to --stale if a command that has the flag has failed for lack of a leader.
 func withStaleHint(command *cobra.Command, err error) error {
 	var call *callError
-	if flag := command.Flags().Lookup("stale"); flag == nil || flag.Changed || !errors.As(err, &call) || !lacksLeader(call.cause) {
+	if flag := command.Flags().Lookup(staleFlag); flag == nil || flag.Changed || !errors.As(err, &call) || !lacksLeader(call.cause) {
 		return err
 	}
 	return fmt.Errorf("%w; with --stale this command needs no leader", err)
@@ -56,6 +74,7 @@ type staleReadInfo struct {
 	header atomic.Pointer[metadata.MD] // the last response header that has an index
 }
 
+// staleContext returns a context whose calls ask for a stale read.
 func staleContext(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, consistencyKey, stale)
 }

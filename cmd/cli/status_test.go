@@ -52,7 +52,7 @@ func TestStatusBeginsWithItsVerdict(t *testing.T) {
 		{&slimcppb.ConvergenceResponse{Busy: new(true), Summary: risk(slimcppb.Impact_IMPACT_UNKNOWN.Enum())}, "Messages at risk"},
 		{&slimcppb.ConvergenceResponse{Summary: risk(nil)}, "Messages at risk"},
 	} {
-		if got := (&commandTree{}).statusHeading(c.answer); !strings.HasPrefix(got, c.want+": 0 of 0 nodes") {
+		if got := statusHeading(NewPrinter(SlimCPStyle), c.answer); !strings.HasPrefix(got, c.want+": 0 of 0 nodes") {
 			t.Errorf("%v gives %q, want %q", c.answer, got, c.want)
 		}
 	}

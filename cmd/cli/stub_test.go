@@ -437,10 +437,10 @@ func isolate(t *testing.T) string {
 	t.Setenv("XDG_CONFIG_HOME", "")
 	t.Setenv(contextsVariable, "")
 	t.Chdir(t.TempDir())
-	for _, v := range []vocabulary{SlimCP.vocabulary(), Slimctl.vocabulary()} {
+	for _, v := range []Program{slimCPProgram, slimctlProgram} {
 		for _, flag := range []string{configFlag, contextFlag, tokenFileFlag, basicAuthFlag, serverFlag, timeoutFlag, skipVerifyFlag, caFileFlag, certFileFlag, keyFileFlag} {
-			if envVariable(v, flag) != "" {
-				t.Setenv(envVariable(v, flag), "")
+			if v.EnvVariable(flag) != "" {
+				t.Setenv(v.EnvVariable(flag), "")
 			}
 		}
 	}

@@ -7,8 +7,6 @@ import (
 	"iter"
 	"slices"
 	"strings"
-
-	"github.com/spf13/cobra"
 )
 
 const (
@@ -32,13 +30,13 @@ type tableStyle struct {
 	colours    palette
 }
 
-func (t *commandTree) tableStyle(command *cobra.Command) tableStyle {
-	if !t.vocabulary.isSlimCP {
-		return tableStyle{upstreamLayout: true, wide: t.format == formatWide}
+func (p *Printer) tableStyle(out io.Writer, watched bool) tableStyle {
+	if p.style == UpstreamStyle {
+		return tableStyle{upstreamLayout: true, wide: p.Format == formatWide}
 	}
 	// With --watch, do not fit the table to lineWidth: a watch compares rows, so a cell must not change
 	// with the clock or with other cells.
-	return tableStyle{wide: t.format == formatWide, fitToWidth: t.format == formatTable && !t.watch, colours: paletteOf(command.OutOrStdout())}
+	return tableStyle{wide: p.Format == formatWide, fitToWidth: p.Format == formatTable && !watched, colours: paletteOf(out)}
 }
 
 // tableEncoder is the format of tables. It encodes a row as its printable cells, each after its length,

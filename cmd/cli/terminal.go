@@ -1,16 +1,11 @@
 package cli
 
 import (
-	"fmt"
 	"io"
 	"os"
 	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/mattn/go-isatty"
-	"github.com/spf13/cobra"
 )
 
 // fileOf returns the file that w writes to, or nil. It follows the Unwrap method of wrapping writers.
@@ -30,9 +25,16 @@ func terminalOf(w io.Writer) *os.File {
 	return nil
 }
 
+// isTerminal reports whether w writes to a terminal. Unlike terminalOf, it also accepts TERM=dumb.
+func isTerminal(w io.Writer) bool {
+	file := fileOf(w)
+	return file != nil && isatty.IsTerminal(file.Fd())
+}
+
 // colour is the code of a colour or text style in an ANSI escape sequence, such as "31" for red.
 type colour string
 
+// The colours and styles of text.
 const (
 	uncoloured colour = ""
 	bold       colour = "1"
@@ -44,8 +46,10 @@ const (
 // palette paints text for a terminal. It is true if colours are enabled.
 type palette bool
 
+// paletteOf returns the palette for w, which has colours if w is a terminal and NO_COLOR is not set.
 func paletteOf(w io.Writer) palette { return terminalOf(w) != nil && os.Getenv("NO_COLOR") == "" }
 
+// paint returns text in a colour, or unchanged if colours are disabled.
 func (p palette) paint(c colour, text string) string {
 	if !p || c == uncoloured || text == "" {
 		return text
@@ -53,6 +57,7 @@ func (p palette) paint(c colour, text string) string {
 	return "\x1b[" + string(c) + "m" + text + "\x1b[0m"
 }
 
+// verdictColour returns green if good is true, and otherwise red.
 func verdictColour(good bool) colour {
 	if good {
 		return green
@@ -74,64 +79,4 @@ func cellColour(column, cell string) colour {
 		return yellow
 	}
 	return red
-}
-
-// progressInterval is how often a line of progress is drawn.
-const progressInterval = 200 * time.Millisecond
-
-// showProgress redraws a progress line on standard error, if that is a terminal, until stop erases it.
-// line is called from another goroutine, and must return a short text.
-func showProgress(command *cobra.Command, line func() string) (stop func()) {
-	// Write directly to the terminal, bypassing any buffer, since the line must be erased before the
-	// result is printed.
-	terminal := terminalOf(command.ErrOrStderr())
-	if terminal == nil {
-		return func() {}
-	}
-	stopped := make(chan struct{})
-	var drawing sync.WaitGroup
-	drawing.Go(func() {
-		ticker := time.NewTicker(progressInterval)
-		defer ticker.Stop()
-		width := 0
-		draw := func() {
-			text := line()
-			width = max(width, len(text))
-			fmt.Fprintf(terminal, "\r%-*s", width, text)
-		}
-		for {
-			draw()
-			select {
-			case <-ticker.C:
-			case <-stopped:
-				draw()
-				fmt.Fprint(terminal, "\r"+strings.Repeat(" ", width)+"\r")
-				return
-			}
-		}
-	})
-	return sync.OnceFunc(func() {
-		close(stopped)
-		drawing.Wait()
-	})
-}
-
-// byteCount is a writer that counts bytes. String formats the total.
-type byteCount struct{ n atomic.Int64 }
-
-func (c *byteCount) Write(data []byte) (int, error) {
-	c.n.Add(int64(len(data)))
-	return len(data), nil
-}
-
-func (c *byteCount) String() string { return bytesText(c.n.Load()) }
-
-func bytesText(n int64) string {
-	switch {
-	case n < 1<<10:
-		return fmt.Sprintf("%d B", n)
-	case n < 1<<20:
-		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
-	}
-	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
 }

@@ -14,15 +14,17 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// topologyApplyFlags are the flags of "topology apply".
-type topologyApplyFlags struct {
+// topologyApply is "topology apply".
+type topologyApply struct {
+	client                  *Client
+	printer                 *Printer
 	file                    string
 	force, dryRun, exitCode bool
 	ifIndex                 uint64
 }
 
-func (t *commandTree) topologyCommand() *cobra.Command {
-	var flags topologyApplyFlags
+func topologyCommand(c *Client, printer *Printer) *cobra.Command {
+	a := &topologyApply{client: c, printer: printer}
 	apply := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Activate the fleet configuration of a file",
@@ -35,36 +37,36 @@ func (t *commandTree) topologyCommand() *cobra.Command {
 			"separate groups by a guard whose trusted groups have no node, or refuse more than half of the announcements.\n\n" +
 			"In a fleet with sidecars or invitations, new segments that keep groups apart need the section guard.",
 		RunE: func(command *cobra.Command, _ []string) error {
-			if flags.exitCode && !flags.dryRun {
+			if a.exitCode && !a.dryRun {
 				return usageErrorf("--exit-code needs --dry-run")
 			}
-			return t.applyTopology(command, flags)
+			return a.run(command)
 		},
 	}
-	addFileArgument(apply, &flags.file)
-	apply.Flags().BoolVar(&flags.force, "force", false, "also apply a file that cuts groups off, or turns off their authentication, the rules or the guard")
-	apply.Flags().BoolVar(&flags.dryRun, "dry-run", false, "only print what would change; exit code 1 if that needs --force")
-	apply.Flags().BoolVar(&flags.exitCode, "exit-code", false, "with --dry-run: exit code 4 if anything would change")
-	apply.Flags().Uint64Var(&flags.ifIndex, "if-index", 0, "refuse unless the active configuration is still of this `index`, which \"topology show -o json\" prints")
+	addFileArgument(apply, &a.file)
+	apply.Flags().BoolVar(&a.force, "force", false, "also apply a file that cuts groups off, or turns off their authentication, the rules or the guard")
+	apply.Flags().BoolVar(&a.dryRun, "dry-run", false, "only print what would change; exit code 1 if that needs --force")
+	apply.Flags().BoolVar(&a.exitCode, "exit-code", false, "with --dry-run: exit code 4 if anything would change")
+	apply.Flags().Uint64Var(&a.ifIndex, "if-index", 0, "refuse unless the active configuration is still of this `index`, which \"topology show -o json\" prints")
 	show := &cobra.Command{
 		Use:   "show",
 		Short: "Print the active fleet configuration as a file",
 		Long: "Print the active fleet configuration as a file that \"topology apply\" takes unchanged. " +
 			"Each secret appears as the word keep. Links that commands manage appear as comments.",
 		Args: cobra.NoArgs,
-		RunE: func(command *cobra.Command, _ []string) error { return t.showTopology(command) },
+		RunE: func(command *cobra.Command, _ []string) error { return showTopology(c, printer, command) },
 	}
-	t.addStaleFlag(show)
+	addStaleFlag(show)
 	return nounCommand(&cobra.Command{Use: "topology", Short: "The fleet configuration as a file: topology, rules for names, limits"}, apply, show)
 }
 
-func (t *commandTree) showTopology(command *cobra.Command) error {
-	answer, err := fetch(t, command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
+func showTopology(c *Client, printer *Printer, command *cobra.Command) error {
+	answer, err := c.Fetch(command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, API.GetFleetConfig)
 	if err != nil {
 		return err
 	}
 	segments := slices.Concat(answer.GetConfig().GetTopology().GetSegments(), answer.GetCommandSegments())
-	return Print(command, answer.GetFile(), t.format.document(answer), mapSlice(segments, (*slimcppb.Segment).GetName)...)
+	return Print(command, answer.GetFile(), printer.Format.document(answer), mapSlice(segments, (*slimcppb.Segment).GetName)...)
 }
 
 // changeLines describes what a new fleet configuration would change: a line for each key that differs,
@@ -77,31 +79,31 @@ func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
 	return append(mapSlice(preview.GetKeys(), fleetdoc.FormatChange), consequences...)
 }
 
-func (t *commandTree) applyTopology(command *cobra.Command, flags topologyApplyFlags) error {
-	ctx, cancel := t.fileReadContext(command)
+func (a *topologyApply) run(command *cobra.Command) error {
+	ctx, cancel := a.client.FileReadContext(command)
 	defer cancel()
-	settings, err := config.LoadForApply(ctx, flags.file)
+	settings, err := config.LoadForApply(ctx, a.file)
 	if err != nil {
 		return err
 	}
 	warn(command, settings.Warnings...)
 	wanted := settings.Fleet()
 	if command.Flags().Changed("if-index") { // Check --if-index in the client too, since a dry run ignores it.
-		active, err := fetch(t, command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
+		active, err := a.client.Fetch(command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, API.GetFleetConfig)
 		if err != nil {
 			return err
-		} else if active.GetIndex() != flags.ifIndex {
-			return fmt.Errorf(`--if-index %d: the active fleet configuration is of index %d: read it again with "topology show -o json", and repeat your change`, flags.ifIndex, active.GetIndex())
+		} else if active.GetIndex() != a.ifIndex {
+			return fmt.Errorf(`--if-index %d: the active fleet configuration is of index %d: read it again with "topology show -o json", and repeat your change`, a.ifIndex, active.GetIndex())
 		}
 	}
-	preview, err := t.previewTopology(command, flags, wanted)
-	if err != nil || flags.dryRun {
+	preview, err := a.preview(command, wanted)
+	if err != nil || a.dryRun {
 		return err
 	}
-	if changes := changeLines(preview); t.format.isHumanReadable() && len(changes) > 0 {
-		fmt.Fprint(command.OutOrStdout(), t.displayText(command.OutOrStdout(), indented("Fleet configuration changes:", changes)))
+	if changes := changeLines(preview); a.printer.Format.isHumanReadable() && len(changes) > 0 {
+		fmt.Fprint(command.OutOrStdout(), a.printer.DisplayText(command.OutOrStdout(), indented("Fleet configuration changes:", changes)))
 	}
-	answer, err := submit(t, command, "apply "+flags.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: flags.force, IfIndex: flags.ifIndex}, client.ApplyFleetConfig)
+	answer, err := a.client.Submit(command, "apply "+a.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: a.force, IfIndex: a.ifIndex}, API.ApplyFleetConfig)
 	if err != nil {
 		return err
 	}
@@ -109,27 +111,27 @@ func (t *commandTree) applyTopology(command *cobra.Command, flags topologyApplyF
 	if !answer.GetChanged() {
 		text = "Fleet configuration is already active\n"
 	}
-	return t.printMessage(command, text, answer, flags.file)
+	return a.printer.Message(command, text, withChanged(a.client, answer), a.file)
 }
 
-// previewTopology fetches what a fleet configuration would change, and prints it in a dry run.
-func (t *commandTree) previewTopology(command *cobra.Command, flags topologyApplyFlags, wanted *slimcppb.FleetConfig) (*slimcppb.PreviewFleetConfigResponse, error) {
-	answer, err := fetch(t, command, "compare "+flags.file, &slimcppb.PreviewFleetConfigRequest{Config: wanted}, client.PreviewFleetConfig)
+// preview fetches what a fleet configuration would change, and prints it in a dry run.
+func (a *topologyApply) preview(command *cobra.Command, wanted *slimcppb.FleetConfig) (*slimcppb.PreviewFleetConfigResponse, error) {
+	answer, err := a.client.Fetch(command, "compare "+a.file, &slimcppb.PreviewFleetConfigRequest{Config: wanted}, API.PreviewFleetConfig)
 	warn(command, answer.GetWarnings()...)
-	if err != nil || !flags.dryRun {
+	if err != nil || !a.dryRun {
 		return answer, err
 	}
 	text := "Fleet configuration is already active\n"
 	if answer.GetChanged() {
-		text = indented("Fleet configuration would change"+t.onlyWide(" (compared at log index %d)", answer.GetIndex())+":", changeLines(answer))
+		text = indented("Fleet configuration would change"+a.printer.OnlyWide(" (compared at log index %d)", answer.GetIndex())+":", changeLines(answer))
 	}
-	if err := t.printMessage(command, text, answer, flags.file); err != nil {
+	if err := a.printer.Message(command, text, answer, a.file); err != nil {
 		return nil, err
 	}
-	if losses := answer.GetLosses(); len(losses) > 0 && !flags.force {
-		err = fmt.Errorf("%s needs --force: %s", flags.file, strings.Join(losses, "; "))
+	if losses := answer.GetLosses(); len(losses) > 0 && !a.force {
+		err = fmt.Errorf("%s needs --force: %s", a.file, strings.Join(losses, "; "))
 	}
-	if flags.exitCode && answer.GetChanged() {
+	if a.exitCode && answer.GetChanged() {
 		err = &exitError{ExitNotConverged, cmp.Or(err, errors.New("the file differs from the active fleet configuration"))}
 	}
 	return answer, err

@@ -17,22 +17,26 @@ import (
 // watchDelayFactor throttles a watch: after each list, it waits this many times as long as the list took.
 const watchDelayFactor = 3
 
-func (t *commandTree) addWatchFlag(command *cobra.Command) {
-	command.Flags().BoolVarP(&t.watch, "watch", "w", false, "after the list, print what changes until Ctrl-C")
+const watchFlag = "watch"
+
+// addWatchFlag gives a list command the flag --watch, which repeats its RunE.
+func (l *lister) addWatchFlag(command *cobra.Command) {
+	command.Flags().BoolVarP(&l.options.Watched, watchFlag, "w", false, "after the list, print what changes until Ctrl-C")
 	list := command.RunE
 	command.RunE = func(command *cobra.Command, args []string) error {
-		if !t.watch {
-			return list(command, args)
+		runList := func() error { return list(command, args) }
+		if !l.options.Watched {
+			return runList()
 		}
-		w := &listWatch{tree: t, command: command, out: command.OutOrStdout(), runList: func() error { return list(command, args) }}
-		return (&streamFollower{tree: t, command: command}).follow(command.Context(), "watch", w.read)
+		w := &listWatch{format: l.printer.Format, command: command, out: command.OutOrStdout(), runList: runList}
+		return l.client.NewFollower(command).follow(command.Context(), "watch", w.read)
 	}
 }
 
 // listWatch repeats a list command whenever the state changes. Routes, groups and segments are computed
 // from many objects, so events alone could not keep them up to date.
 type listWatch struct {
-	tree       *commandTree
+	format     format
 	command    *cobra.Command
 	runList    func() error
 	out        io.Writer
@@ -41,11 +45,11 @@ type listWatch struct {
 
 // read waits for one change of the state. It opens the watch stream, prints the list, and returns at
 // the first change. Opening the stream before listing ensures that no change is missed.
-func (w *listWatch) read(ctx context.Context, client slimcppb.MonitorServiceClient, opened func()) error {
-	if w.tree.allowStale {
+func (w *listWatch) read(ctx context.Context, api slimcppb.MonitorServiceClient, opened func()) error {
+	if wantsStale(w.command) {
 		ctx = staleContext(ctx)
 	}
-	stream, err := client.Watch(ctx, &slimcppb.WatchRequest{})
+	stream, err := api.Watch(ctx, &slimcppb.WatchRequest{})
 	if err != nil {
 		return err
 	}
@@ -76,24 +80,24 @@ func (w *listWatch) read(ctx context.Context, client slimcppb.MonitorServiceClie
 // print runs the list, and prints it whole the first time. Later it prints the rows that differ, or the
 // whole JSON or YAML document if that has changed.
 func (w *listWatch) print() error {
-	var output strings.Builder
-	w.command.SetOut(&output)
+	var printed strings.Builder
+	w.command.SetOut(&printed)
 	defer w.command.SetOut(w.out)
 	if err := w.runList(); err != nil {
 		return err
 	}
-	text, last := output.String(), w.lastOutput
+	text, last := printed.String(), w.lastOutput
 	w.lastOutput = new(text)
 	switch {
 	case last == nil:
 	case text == *last:
 		return nil
-	case w.tree.format == formatYAML:
+	case w.format == formatYAML:
 		text = "---\n" + text
-	case w.tree.format.isHumanReadable() && w.rows(*last) == "": // The last list was empty, so print the whole table with its column names.
-	case w.tree.format != formatJSON && w.tree.format != formatProtoJSON:
+	case w.format.isHumanReadable() && w.rows(*last) == "": // The last list was empty, so print the whole table with its column names.
+	case w.format != formatJSON && w.format != formatProtoJSON:
 		text = w.rowsOnlyIn(*last, text, "- ", false) + w.rowsOnlyIn(text, *last, "+ ", true)
-		if text != "" && w.tree.format.isHumanReadable() {
+		if text != "" && w.format.isHumanReadable() {
 			text = time.Now().UTC().Format("\n"+time.RFC3339+"\n") + text
 		}
 	}
@@ -120,7 +124,7 @@ func (w *listWatch) rowsOnlyIn(list, other, prefix string, added bool) string {
 
 // rows returns the rows of a printed list, without the heading, column names and rule of a table.
 func (w *listWatch) rows(list string) string {
-	if w.tree.format.isHumanReadable() {
+	if w.format.isHumanReadable() {
 		_, list, _ = strings.Cut(list, "--\n")
 	}
 	return list

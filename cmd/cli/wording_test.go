@@ -52,7 +52,7 @@ func TestNoLeaderPointsToStale(t *testing.T) {
 			return &callError{action: "list", cause: answer.Err()}
 		}}
 		if c.hasFlag {
-			(&commandTree{}).addStaleFlag(command)
+			addStaleFlag(command)
 		}
 		command.SetArgs(append([]string{}, c.args...))
 		command.SetErr(&stderr)
@@ -65,9 +65,9 @@ func TestNoLeaderPointsToStale(t *testing.T) {
 // The record of an ended link is purged long after the next link of its groups has come up.
 func TestAPurgedLinkDoesNotReadAsItsGroupsLosingTheirs(t *testing.T) {
 	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_LINK, Id: "old", State: "REMOVED", Groups: []string{"a", "b"}}
-	for output, want := range map[format]string{formatTable: "a↔b REMOVED an ended link's record; a newer link may be up", formatWide: "old REMOVED"} {
-		if got := (&commandTree{format: output}).eventText(event); !strings.HasSuffix(got, want) {
-			t.Errorf("-o %v: got %q, want it to end with %q", output, got, want)
+	for chosen, want := range map[format]string{formatTable: "a↔b REMOVED an ended link's record; a newer link may be up", formatWide: "old REMOVED"} {
+		if got := (&nodeReport{printer: &Printer{Format: chosen}}).eventText(event); !strings.HasSuffix(got, want) {
+			t.Errorf("-o %v: got %q, want it to end with %q", chosen, got, want)
 		}
 	}
 }

@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+)
+
+// submitAndPrint calls an RPC that changes state. On success it prints the given sentence, followed by
+// any remarks (notes) in the response.
+func submitAndPrint[Request, Response any](
+	c *Client, printer *Printer, command *cobra.Command,
+	action string, request *Request, call unaryMethod[Request, Response], sentence, name string,
+) error {
+	answer, err := c.Submit(command, action, request, call)
+	if err != nil {
+		return err
+	}
+	var notes []string
+	if noted, ok := any(answer).(interface{ GetNotes() []string }); ok {
+		notes = noted.GetNotes()
+	}
+	// The sentence is not abbreviated, since it quotes what the user has typed.
+	text := printable(sentence) + unchangedRemark(c) + printer.DisplayText(command.OutOrStdout(), indented("", notes))
+	return writeOutput(command, text, printer.Format.document(withChanged(c, any(answer).(proto.Message))), []string{name})
+}
+
+// withChanged returns a message with the key "changed" for its document, if a replica has reported that.
+func withChanged(c *Client, message proto.Message) any {
+	if changed, known := c.Changed(); known {
+		return extended{message, map[string]any{"changed": changed}}
+	}
+	return message
+}
+
+// unchangedRemark returns what follows the sentence of a command that had nothing left to do.
+func unchangedRemark(c *Client) string {
+	if changed, known := c.Changed(); known && !changed {
+		return " (already so: nothing was changed)"
+	}
+	return ""
+}

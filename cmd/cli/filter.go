@@ -1,0 +1,97 @@
+package cli
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// filterFlags are the filters that routes and links share.
+type filterFlags struct {
+	origin, target string
+	all            bool
+}
+
+// filterNames are a program's names for the flags that filter by node.
+type filterNames struct{ origin, originShorthand, target string }
+
+var slimCPFilterNames = filterNames{origin: "origin", target: "target"}
+
+func (f *filterFlags) define(command *cobra.Command, c *Client, names filterNames) {
+	flags := command.Flags()
+	flags.StringVarP(&f.origin, names.origin, names.originShorthand, "", "only those whose source is this node")
+	flags.StringVarP(&f.target, names.target, "t", "", "only those whose destination is this node")
+	flags.BoolVarP(&f.all, "all", "a", false, "show every status, not only applied")
+	completeFlag(command, names.origin, completeWith(nodeNames(c)))
+	completeFlag(command, names.target, completeWith(nodeNames(c)))
+}
+
+// statusesText returns "all statuses" with --all, and otherwise "applied only", for the heading of a list.
+func (f *filterFlags) statusesText() string {
+	if f.all {
+		return "all statuses"
+	}
+	return "applied only"
+}
+
+// check is called for an empty list. It fails if a filter names an unknown node or group, since a script must
+// not mistake a misspelled name for a node without links.
+func (f *filterFlags) check(command *cobra.Command, c *Client, action string) error {
+	unknown, err := f.findUnknown(command, c, action)
+	if len(unknown) > 0 {
+		return unknown[0]
+	}
+	return err
+}
+
+// warnOfUnknown is like check, but only warns, since upstream's tool prints such a list like any other.
+func (f *filterFlags) warnOfUnknown(command *cobra.Command, c *Client, action string) error {
+	unknown, err := f.findUnknown(command, c, action)
+	warn(command, mapSlice(unknown, error.Error)...)
+	return err
+}
+
+// findUnknown returns an error for each filter that names no known node or group.
+func (f *filterFlags) findUnknown(command *cobra.Command, c *Client, action string) (unknown []error, err error) {
+	if f.origin == "" && f.target == "" {
+		return nil, nil
+	}
+	nodes, err := fetchNodes(c, command, action)
+	if err != nil {
+		return nil, err
+	}
+	// Group names are valid filters too: a list shows two groups that have no link yet as a row with their names.
+	known := map[string]bool{"": true, everyNode: true}
+	for _, node := range nodes {
+		known[node.GetId()], known[node.GetDomain()] = true, true
+	}
+	for _, id := range []string{f.origin, f.target} {
+		if !known[id] {
+			names := slices.Values(slices.Sorted(maps.Keys(known)))
+			unknown = append(unknown, fmt.Errorf("%s: %w", action, notFound("node", id, names)))
+		}
+	}
+	return unknown, nil
+}
+
+// hiddenCounts counts, by status, the rows that a list shows only with --all.
+type hiddenCounts map[string]int
+
+// shows reports whether a row of this status is listed, and counts it if not.
+func (h hiddenCounts) shows(filter filterFlags, status string) bool {
+	if filter.all || status == "APPLIED" {
+		return true
+	}
+	h[status]++
+	return false
+}
+
+// String returns the counts, as in "1 failed, 2 pending".
+func (h hiddenCounts) String() string {
+	return strings.Join(mapSlice(slices.Sorted(maps.Keys(h)), func(status string) string {
+		return fmt.Sprintf("%d %s", h[status], strings.ToLower(status))
+	}), ", ")
+}

@@ -1,0 +1,92 @@
+package cli
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+)
+
+// lister has the flags of one list command, and prints the list as they say. A flag that the command does not
+// define keeps its zero value.
+type lister struct {
+	client  *Client
+	printer *Printer
+	options ListOptions // --sort and --watch
+	group   groupFilter
+	verbose verboseFlag
+	// lacksRows is true if the list has come from a replica without RowService.
+	lacksRows bool
+}
+
+func newLister(c *Client, printer *Printer) *lister { return &lister{client: c, printer: printer} }
+
+// stateCommand makes a "list" command of slim-cp that reads the replicated state, with --watch and --stale.
+func (l *lister) stateCommand(short string, run func(*cobra.Command) error) *cobra.Command {
+	command := listCommand(short, run)
+	l.addWatchFlag(command)
+	addStaleFlag(command)
+	return command
+}
+
+func (l *lister) addGroupFlag(command *cobra.Command, usage string) {
+	l.group.define(command, l.client, usage)
+}
+
+func (l *lister) addSortFlag(command *cobra.Command, list listing) {
+	usage := "sort by this `column`, with a leading - in descending order: " + strings.Join(list.sortKeys(), ", ")
+	command.Flags().StringVar(&l.options.SortBy, sortFlag, "", usage)
+	completeFlag(command, sortFlag, cobra.FixedCompletions(list.sortKeys(), cobra.ShellCompDirectiveNoFileComp))
+}
+
+// readRows reads a list by RowService, and from a replica that is not upgraded yet by upstream's API.
+func (l *lister) readRows(command *cobra.Command, action string, own, upstream func(context.Context, API) error) error {
+	return l.client.Connect(command, 0, action, func(ctx context.Context, api API) error {
+		err := own(ctx, api)
+		if l.lacksRows = status.Code(err) == codes.Unimplemented; !l.lacksRows {
+			return err
+		}
+		return upstream(ctx, api)
+	})
+}
+
+// withRow returns a row's entry with the row's other fields as further keys, or only the entry if the replica
+// has sent no rows.
+func (l *lister) withRow(entry, row proto.Message) any {
+	if l.lacksRows || l.printer.Format.isHumanReadable() {
+		return entry
+	}
+	return ExtendByRow(entry, row)
+}
+
+// wordsCell returns a cell with the first few words, or in verbose output with all.
+func (l *lister) wordsCell(words []string, none string) string {
+	return wordsCell(words, none, l.verbose.isOn(l.printer))
+}
+
+// print writes a listing in the chosen order and format.
+func (l *lister) print(command *cobra.Command, list listing) error {
+	writer, err := l.printer.NewListWriter(command, list, l.options)
+	if err != nil {
+		return err
+	}
+	return l.finish(command, writer, list)
+}
+
+// finish writes the items of writer, with the heading and the footer of list. It fails if the list is empty
+// because --group names an unknown group.
+func (l *lister) finish(command *cobra.Command, writer *listOutput, list listing) error {
+	if l.lacksRows {
+		warn(command, "the replica is of an earlier version, so this list lacks states, sidecars, mTLS and traffic: "+
+			"read them with the slim-cp of that version")
+	}
+	if writer.IsEmpty() && !l.options.Watched { // With --watch, the group may appear later.
+		if err := l.group.check(command, l.client); err != nil {
+			return err
+		}
+	}
+	return writer.finish(command, list)
+}

@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// printable escapes characters that are invisible or change how other text is shown: control
+// characters, bidirectional controls, zero-width characters and look-alike spaces. Names come from
+// applications and nodes, and no name must be able to rewrite an operator's screen or to look like
+// another name.
+func printable(text string) string {
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, isHidden) {
+		return text
+	}
+	var shown strings.Builder
+	for _, r := range text {
+		if isHidden(r) {
+			shown.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
+		} else {
+			shown.WriteRune(r)
+		}
+	}
+	return shown.String()
+}
+
+func isHidden(r rune) bool {
+	if r < utf8.RuneSelf {
+		return r < ' ' || r > '~'
+	}
+	return !unicode.IsPrint(r) || unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
+}
+
+// printableLines applies printable to each line of a text, and keeps the line breaks.
+func printableLines(text string) string {
+	return strings.Join(mapSlice(strings.Split(text, "\n"), printable), "\n")
+}
+
+// oneLine joins the lines of a text; servers and parsers may send several.
+func oneLine(text string) string {
+	lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
+	return strings.Join(mapSlice(mapSlice(lines, strings.TrimSpace), printable), " ")
+}
+
+// indented returns a heading followed by indented lines, all made printable.
+func indented(heading string, lines []string) string {
+	var text strings.Builder
+	text.WriteString(printable(heading) + "\n")
+	for _, line := range lines {
+		text.WriteString("  " + printable(line) + "\n")
+	}
+	return text.String()
+}

@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+// progressInterval is how often a line of progress is drawn.
+const progressInterval = 200 * time.Millisecond
+
+// showProgress redraws a progress line on standard error, if that is a terminal, until stop erases it.
+// line is called from another goroutine, and must return a short text.
+func showProgress(command *cobra.Command, line func() string) (stop func()) {
+	// Write directly to the terminal, bypassing any buffer, since the line must be erased before the
+	// result is printed.
+	terminal := terminalOf(command.ErrOrStderr())
+	if terminal == nil {
+		return func() {}
+	}
+	stopped := make(chan struct{})
+	var drawing sync.WaitGroup
+	drawing.Go(func() {
+		ticker := time.NewTicker(progressInterval)
+		defer ticker.Stop()
+		width := 0
+		draw := func() {
+			text := line()
+			width = max(width, len(text))
+			fmt.Fprintf(terminal, "\r%-*s", width, text)
+		}
+		for {
+			draw()
+			select {
+			case <-ticker.C:
+			case <-stopped:
+				draw()
+				fmt.Fprint(terminal, "\r"+strings.Repeat(" ", width)+"\r")
+				return
+			}
+		}
+	})
+	return sync.OnceFunc(func() {
+		close(stopped)
+		drawing.Wait()
+	})
+}
+
+// byteCount is a writer that counts bytes. String formats the total.
+type byteCount struct{ n atomic.Int64 }
+
+// Write implements io.Writer.
+func (c *byteCount) Write(data []byte) (int, error) {
+	c.n.Add(int64(len(data)))
+	return len(data), nil
+}
+
+// String returns the total, as bytesText formats it.
+func (c *byteCount) String() string { return bytesText(c.n.Load()) }
+
+// bytesText formats a size in B, KiB or MiB.
+func bytesText(n int64) string {
+	switch {
+	case n < 1<<10:
+		return fmt.Sprintf("%d B", n)
+	case n < 1<<20:
+		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
+	}
+	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+}

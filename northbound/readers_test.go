@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/northbound"
 	"github.com/slim-cp/slim-cp/northbound/console"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
@@ -116,7 +117,7 @@ func (r readers) own(all findings.List) (worst *slimcppb.Finding) {
 func (r readers) checkStatus() {
 	status := &slimcppb.ConvergenceResponse{}
 	text, exitCode := r.run("status", status)
-	if want := map[bool]int{false: cli.ExitNotConverged}[r.Quiet]; exitCode != want {
+	if want := map[bool]int{false: exit.NotConverged}[r.Quiet]; exitCode != want {
 		r.t.Errorf("status exits with %d", exitCode)
 	}
 	if summary := status.GetSummary(); summary.GetImpact() != r.Impact || summary.GetMessagesAtRisk() != (r.Impact > diagnose.None) {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 )
 
 // A dry run of a restore fails if and only if the restore does.
@@ -41,7 +42,7 @@ func TestDryRunAgreesWithTheRestore(t *testing.T) {
 	whole, redacted, addGroup := filepath.Join(folder, "whole"), filepath.Join(folder, "redacted"), "group add berlin "+strings.Repeat("s", 40)
 	first := start(1)
 	for _, line := range []string{addGroup, "snapshot save " + whole, "snapshot save --redact " + redacted} {
-		if code, out := first(line); code != cli.ExitDone {
+		if code, out := first(line); code != exit.Done {
 			t.Fatalf("%s: %s", line, out)
 		}
 	}
@@ -59,13 +60,13 @@ func TestDryRunAgreesWithTheRestore(t *testing.T) {
 	} {
 		run := start(c.keys...)
 		for _, line := range c.before {
-			if code, out := run(line); code != cli.ExitDone {
+			if code, out := run(line); code != exit.Done {
 				t.Fatalf("%s: %s: %s", name, line, out)
 			}
 		}
 		dry, said := run("snapshot restore --force --dry-run " + c.file)
 		actual, _ := run("snapshot restore --force " + c.file)
-		if dry != actual || (dry == cli.ExitFailed) != (c.reason != "") || !strings.Contains(said, c.reason) {
+		if dry != actual || (dry == exit.Failed) != (c.reason != "") || !strings.Contains(said, c.reason) {
 			t.Errorf("%s: the restore exits with %d, the dry run with %d: %s", name, actual, dry, said)
 		}
 	}

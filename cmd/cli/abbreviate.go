@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 )
 
 // This file abbreviates and wraps texts for display. Commands and replicas produce them in full, as -o
@@ -114,7 +116,7 @@ func wrap(text string, maxWidth int, indent string) []string {
 			lines = append(lines, indent+word)
 		}
 	}
-	return mapSlice(lines, func(line string) string { return strings.TrimRight(line, " ") })
+	return xslices.Map(lines, func(line string) string { return strings.TrimRight(line, " ") })
 }
 
 // elideMiddle cuts the middle out of a text that is longer than maxWidth. It keeps both ends, since

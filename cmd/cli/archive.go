@@ -11,6 +11,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 )
 
 func archiveCommand() *cobra.Command {
@@ -20,10 +23,10 @@ func archiveCommand() *cobra.Command {
 		Long: "Write the scheduled snapshots of a directory to standard output, as a tar archive. " +
 			"The states that restores have replaced are among them. " +
 			"It asks no control plane. It gets the files out of a container, whose image has no tar.",
-		Args: namedArgs("DIRECTORY"),
+		Args: cmdline.NamedArgs("DIRECTORY"),
 		RunE: func(command *cobra.Command, args []string) error {
 			if isTerminal(command.OutOrStdout()) {
-				return usageErrorf("snapshots are binary and hold secrets, so they are not written to a terminal: redirect the output")
+				return exit.UsageErrorf("snapshots are binary and hold secrets, so they are not written to a terminal: redirect the output")
 			}
 			return archiveSnapshots(command.OutOrStdout(), args[0])
 		},

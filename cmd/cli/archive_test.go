@@ -9,13 +9,15 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 )
 
 func TestSnapshotArchiveHoldsTheCompleteFiles(t *testing.T) {
 	isolate(t)
 	folder := t.TempDir()
 	writeFile(t, filepath.Join(folder, "scheduled.1.tmp"), "unfinished")
-	wantOutcome(t, run(t, Options{}, "snapshot", "archive", folder), ExitFailed, "has no *.snapshot file")
+	wantOutcome(t, run(t, Options{}, "snapshot", "archive", folder), exit.Failed, "has no *.snapshot file")
 
 	writeFile(t, filepath.Join(folder, "a.snapshot"), "first")
 	writeFile(t, filepath.Join(folder, "before-restore-b.snapshot"), "second")
@@ -31,7 +33,7 @@ func TestSnapshotArchiveHoldsTheCompleteFiles(t *testing.T) {
 		}
 		files += header.FileInfo().Mode().String() + " " + header.Name + " " + string(content) + "\n"
 	}
-	if want := "-rw------- a.snapshot first\n-rw------- before-restore-b.snapshot second\n"; got.code != ExitDone || files != want {
+	if want := "-rw------- a.snapshot first\n-rw------- before-restore-b.snapshot second\n"; got.code != exit.Done || files != want {
 		t.Errorf("exit code %d and\n%swant\n%s", got.code, files, want)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -48,5 +49,5 @@ func TestAuditList(t *testing.T) {
 
 func TestAuditListMayBeStale(t *testing.T) {
 	isolate(t)
-	wantParts(t, runLine(t, serve(t, &auditor{}), "audit list --stale", ExitDone).stderr, "As of index 9")
+	wantParts(t, runLine(t, serve(t, &auditor{}), "audit list --stale", exit.Done).stderr, "As of index 9")
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 )
 
 // nounCommand adds subcommands to the command of a noun, such as "node", which only groups them.
@@ -25,7 +27,7 @@ func verbCommand(use, short string, run func(*cobra.Command, []string) error, co
 	_, arguments, _ := strings.Cut(use, " ")
 	command := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs, RunE: run}
 	if arguments != "" {
-		command.Args = namedArgs(arguments)
+		command.Args = cmdline.NamedArgs(arguments)
 	}
 	if complete != nil {
 		command.ValidArgsFunction = completeArgs(complete...)

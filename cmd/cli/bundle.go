@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -84,7 +85,7 @@ func (b *bundle) collect(ctx context.Context, api API) error {
 	b.addDocument("fleet-configuration.json", active, err)
 
 	// Collect files from every member, and from the replica that returned the status, which may not be a member.
-	ids := append(mapSlice(cluster.GetReplicas(), (*slimcppb.ReplicaStatus).GetReplicaId), cluster.GetReplicaId())
+	ids := append(xslices.Map(cluster.GetReplicas(), (*slimcppb.ReplicaStatus).GetReplicaId), cluster.GetReplicaId())
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
 	for _, id := range ids[:min(len(ids), maxMembers)] {

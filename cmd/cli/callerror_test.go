@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
@@ -67,7 +68,7 @@ func TestConnectionHints(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			isolate(t)
 			got := run(t, Options{}, append([]string{"node", "list", "--server", c.address(t)}, strings.Fields(c.flags)...)...)
-			if got.code != ExitFailed {
+			if got.code != exit.Failed {
 				t.Errorf("exit code %d", got.code)
 			}
 			checkErrorLine(t, got.stderr, "UNAVAILABLE", " ("+c.want)
@@ -87,7 +88,7 @@ func TestWrongPort(t *testing.T) {
 	go func() { defer close(done); _ = server.Serve(listener) }()
 	t.Cleanup(func() { server.Stop(); <-done })
 	got := run(t, Options{}, "node", "list", "--server", listener.Addr().String())
-	if got.code != ExitFailed {
+	if got.code != exit.Failed {
 		t.Errorf("exit code %d", got.code)
 	}
 	checkErrorLine(t, got.stderr, "UNIMPLEMENTED", "not the northbound port")

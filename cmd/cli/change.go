@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
@@ -142,7 +143,7 @@ func (p *callProgress) record(event stats.RPCStats) {
 	}
 }
 
-// unknownOutcome wraps the error of a change that may or may not have been made, with ExitUnknownOutcome.
+// unknownOutcome wraps the error of a change that may or may not have been made, with exit.UnknownOutcome.
 func unknownOutcome(cause error) error {
-	return &exitError{ExitUnknownOutcome, fmt.Errorf("%w (the change may or may not have been made: look before trying again)", cause)}
+	return exit.WithCode(exit.UnknownOutcome, fmt.Errorf("%w (the change may or may not have been made: look before trying again)", cause))
 }

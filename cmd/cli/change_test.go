@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -27,8 +28,8 @@ func TestRefusedChange(t *testing.T) {
 	address := serve(t, server)
 	for _, line := range changes {
 		got := run(t, Options{}, append(strings.Fields(line), "--server", address)...)
-		if got.code != ExitFailed || got.stdout != "" {
-			t.Errorf("%s: exit code %d, stdout %q, want %d and nothing", line, got.code, got.stdout, ExitFailed)
+		if got.code != exit.Failed || got.stdout != "" {
+			t.Errorf("%s: exit code %d, stdout %q, want %d and nothing", line, got.code, got.stdout, exit.Failed)
 		}
 		checkErrorLine(t, got.stderr, " at "+address+": FAILED_PRECONDITION: not now\n")
 		if strings.Contains(got.stderr, "s3cret") {
@@ -51,31 +52,31 @@ func TestUnknownOutcome(t *testing.T) {
 			func(server *stub, _ func()) {
 				server.fail = status.Error(codes.Unknown, "outcome unknown: leadership lost")
 			},
-			enough, ExitUnknownOutcome, "UNKNOWN: outcome unknown: leadership lost (the change may or may not have been made",
+			enough, exit.UnknownOutcome, "UNKNOWN: outcome unknown: leadership lost (the change may or may not have been made",
 		},
 		"no answer in time": {
 			func(server *stub, _ func()) { server.hang = true },
-			"1s", ExitUnknownOutcome, ": no answer within 1s (the change may or may not have been made",
+			"1s", exit.UnknownOutcome, ": no answer within 1s (the change may or may not have been made",
 		},
 		"the server's time was up first": {
 			func(server *stub, _ func()) { server.fail = status.Error(codes.DeadlineExceeded, "too late") },
-			enough, ExitUnknownOutcome, "DEADLINE_EXCEEDED: too late",
+			enough, exit.UnknownOutcome, "DEADLINE_EXCEEDED: too late",
 		},
 		"the server noticed first that time is up": {
 			func(server *stub, _ func()) { server.fail = context.DeadlineExceeded },
-			"1m", ExitUnknownOutcome, ": no answer within 1m (the change may or may not have been made",
+			"1m", exit.UnknownOutcome, ": no answer within 1m (the change may or may not have been made",
 		},
 		"the server crashed": {
 			func(server *stub, stop func()) { server.hang, server.during = true, func() { go stop() } },
-			enough, ExitUnknownOutcome, "UNAVAILABLE",
+			enough, exit.UnknownOutcome, "UNAVAILABLE",
 		},
 		"there is no leader": {
 			func(server *stub, _ func()) { server.fail = status.Error(codes.Unavailable, "no leader") },
-			enough, ExitFailed, "UNAVAILABLE: no leader\n",
+			enough, exit.Failed, "UNAVAILABLE: no leader\n",
 		},
 		"nobody listens": {
 			func(_ *stub, stop func()) { stop() },
-			enough, ExitFailed, "connection refused",
+			enough, exit.Failed, "connection refused",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -105,7 +106,7 @@ func TestNoSecondAttemptAtTheEnd(t *testing.T) {
 		return nil, ctx.Err()
 	}))
 	got := run(t, Options{}, "segment", "add", "x", "--timeout", "1200ms", "--server", address)
-	if got.code != ExitFailed || attempts.Load() != 1 {
+	if got.code != exit.Failed || attempts.Load() != 1 {
 		t.Errorf("exit code %d after %d attempts", got.code, attempts.Load())
 	}
 	checkErrorLine(t, got.stderr, "UNAVAILABLE: no leader\n")
@@ -116,8 +117,8 @@ func TestListsHaveNoUnknownOutcome(t *testing.T) {
 	isolate(t)
 	server := &stub{hang: true}
 	got := run(t, Options{}, "segment", "list", "--timeout", "50ms", "--server", serve(t, server))
-	if got.code != ExitFailed {
-		t.Errorf("exit code %d, want %d", got.code, ExitFailed)
+	if got.code != exit.Failed {
+		t.Errorf("exit code %d, want %d", got.code, exit.Failed)
 	}
 }
 
@@ -138,19 +139,19 @@ func TestSecretFile(t *testing.T) {
 			server := &stub{}
 			got := runWith(t, c.content, Options{}, "group", "add", "x", "--secret-file", file, "--server", serve(t, server))
 			want := &slimcppb.SetSecretRequest{Group: "x", Secret: c.want}
-			if got.code != ExitDone || !proto.Equal(server.lastRequest(), want) {
+			if got.code != exit.Done || !proto.Equal(server.lastRequest(), want) {
 				t.Errorf("%q from %s: exit code %d, asked %v, want %v", c.content, file, got.code, server.lastRequest(), want)
 			}
 		}
 	}
 	isolate(t)
 	got := run(t, Options{}, "group", "add", "x", "--secret-file", "nowhere", "--server", "127.0.0.1:1")
-	if got.code != ExitFailed {
-		t.Errorf("exit code %d, want %d", got.code, ExitFailed)
+	if got.code != exit.Failed {
+		t.Errorf("exit code %d, want %d", got.code, exit.Failed)
 	}
 	checkErrorLine(t, got.stderr, "read secret", "nowhere")
 	got = runWith(t, strings.Repeat("x", 64<<10+1), Options{}, "group", "add", "x", "--secret-file", "-", "--server", "127.0.0.1:1")
-	if got.code != ExitFailed || !strings.Contains(got.stderr, "larger than 64 KiB") {
+	if got.code != exit.Failed || !strings.Contains(got.stderr, "larger than 64 KiB") {
 		t.Errorf("a huge secret: exit code %d, %s", got.code, got.stderr)
 	}
 }
@@ -182,7 +183,7 @@ func TestTopologyApply(t *testing.T) {
 	} {
 		server := &stub{empty: c.same}
 		got := run(t, Options{}, "topology", "apply", "-c", path, "--server", serve(t, server))
-		if got.code != ExitDone || got.stdout != c.want {
+		if got.code != exit.Done || got.stdout != c.want {
 			t.Errorf("exit code %d, stdout %q, want %q: %s", got.code, got.stdout, c.want, got.stderr)
 		}
 		if !strings.HasPrefix(got.stderr, "Warning: ") || !strings.Contains(got.stderr, "topology.links") {
@@ -219,12 +220,12 @@ func TestTopologyApplySaysWhatChanges(t *testing.T) {
 		stdout  string
 		applied bool
 	}{
-		{changed, nil, ExitDone, change + line + done, true},
-		{changed, []string{"--dry-run"}, ExitDone, would + line, false},
-		{lossy, []string{"--force"}, ExitDone, change + line + done, true},
-		{lossy, []string{"--dry-run"}, ExitFailed, would + line, false},
-		{lossy, []string{"--dry-run", "--force"}, ExitDone, would + line, false},
-		{&slimcppb.PreviewFleetConfigResponse{Index: 43}, []string{"--dry-run"}, ExitDone, "Fleet configuration is already active\n", false},
+		{changed, nil, exit.Done, change + line + done, true},
+		{changed, []string{"--dry-run"}, exit.Done, would + line, false},
+		{lossy, []string{"--force"}, exit.Done, change + line + done, true},
+		{lossy, []string{"--dry-run"}, exit.Failed, would + line, false},
+		{lossy, []string{"--dry-run", "--force"}, exit.Done, would + line, false},
+		{&slimcppb.PreviewFleetConfigResponse{Index: 43}, []string{"--dry-run"}, exit.Done, "Fleet configuration is already active\n", false},
 	} {
 		server := &stub{preview: c.preview}
 		got := run(t, Options{}, append([]string{"topology", "apply", "-f", path, "--server", serve(t, server)}, c.flags...)...)
@@ -251,13 +252,13 @@ func TestTopologyApplyRefusesTheFile(t *testing.T) {
 		}
 		server := &stub{}
 		got := run(t, Options{}, "topology", "apply", "-c", path, "--server", serve(t, server))
-		if got.code != ExitFailed || server.lastMethod() != "" {
+		if got.code != exit.Failed || server.lastMethod() != "" {
 			t.Errorf("exit code %d, asked %q", got.code, server.lastMethod())
 		}
 		checkErrorLine(t, got.stderr, want)
 	}
 	got := run(t, Options{}, "topology", "apply", "-c", filepath.Join(home, "none"), "--server", "127.0.0.1:1")
-	if got.code != ExitFailed || !strings.Contains(got.stderr, "no such file") {
+	if got.code != exit.Failed || !strings.Contains(got.stderr, "no such file") {
 		t.Errorf("exit code %d, %s", got.code, got.stderr)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/blocking"
 )
 
 // DefaultServer is the northbound address that commands use when no server is given.
@@ -73,7 +75,7 @@ func (c *Client) connectServers(
 	}
 	servers := newServerPool(endpoints, limit, options...)
 	defer servers.close()
-	if err := runOrAbandon(ctx, func() error { return ask(ctx, servers) }); errors.Is(err, errBlocked) {
+	if err := blocking.RunOrAbandon(ctx, func() error { return ask(ctx, servers) }); errors.Is(err, blocking.ErrBlocked) {
 		return fmt.Errorf("%s: %w", action, err)
 	} else if err != nil {
 		return c.newCallError(action, servers, err)

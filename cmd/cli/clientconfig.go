@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +14,10 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/slim-cp/slim-cp/internal/files/durable"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/userfile"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
@@ -63,7 +65,7 @@ func clientSettings() []clientSetting {
 		{"basic-auth-creds USERNAME:PASSWORD", "Set the credentials", func(document *yaml.Node, values []string) error {
 			user, password, ok := strings.Cut(values[0], ":")
 			if !ok {
-				return usageErrorf("basic-auth-creds: accepted is USERNAME:PASSWORD")
+				return exit.UsageErrorf("basic-auth-creds: accepted is USERNAME:PASSWORD")
 			}
 			return setKey(document, "auth", map[string]string{"type": "basic", "username": user, "password": password})
 		}},
@@ -71,8 +73,8 @@ func clientSettings() []clientSetting {
 			return setKey(document, "endpoint", values[0])
 		}},
 		{"timeout LIMIT", "Set the limit for connecting and for an answer, like 15s or 1m", func(document *yaml.Node, values []string) error {
-			if _, err := parseDuration(values[0]); err != nil {
-				return usageErrorf("timeout: %w", err)
+			if _, err := cmdline.ParseDuration(values[0]); err != nil {
+				return exit.UsageErrorf("timeout: %w", err)
 			}
 			return errors.Join(setKey(document, "connect_timeout", values[0]), setKey(document, "request_timeout", values[0]))
 		}},
@@ -85,7 +87,7 @@ func clientSettings() []clientSetting {
 		{"tls-insecure-skip-verify BOOLEAN", "Set whether the server is not verified: true or false", func(document *yaml.Node, values []string) error {
 			skip, err := strconv.ParseBool(values[0])
 			if err != nil {
-				return usageErrorf("tls-insecure-skip-verify %q: accepted are true and false", values[0])
+				return exit.UsageErrorf("tls-insecure-skip-verify %q: accepted are true and false", values[0])
 			}
 			return setTLSKey(document, "insecure_skip_verify", skip)
 		}},
@@ -120,7 +122,7 @@ func readSettings(command *cobra.Command) (path string, document *yaml.Node, err
 
 func changeSettings(command *cobra.Command, set func(*yaml.Node, []string) error, values []string) error {
 	path, _ := settingsPath(command)
-	unlock, err := lockFolderOf(command.Context(), path)
+	unlock, err := userfile.LockFolderOf(command.Context(), path)
 	if err != nil {
 		return err
 	}
@@ -136,27 +138,10 @@ func changeSettings(command *cobra.Command, set func(*yaml.Node, []string) error
 	if err != nil {
 		return err
 	}
-	if err := writePrivate(path, text); err != nil {
+	if err := userfile.WritePrivate(path, text); err != nil {
 		return fmt.Errorf("configuration file: %w", err)
 	}
 	return nil
-}
-
-// writePrivate atomically replaces a file. Only its owner can read the new file.
-func writePrivate(path string, text []byte) error {
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		path = target
-	}
-	if info, err := os.Stat(path); path == input.Stdin || err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is no regular file, so it cannot be changed", path)
-	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return durable.Replace(path, func(file *os.File) error {
-		_, err := file.Write(text)
-		return err
-	})
 }
 
 // lookUpKey returns the index of a key's value in mapping.Content, or -1 if the key is missing.
@@ -272,5 +257,5 @@ func readYAML(ctx context.Context, path string) (*yaml.Node, error) {
 }
 
 func yamlWarnings(path string, document *yaml.Node) []string {
-	return mapSlice(input.CharWarnings(document), func(warning error) string { return path + ": " + warning.Error() })
+	return xslices.Map(input.CharWarnings(document), func(warning error) string { return path + ": " + warning.Error() })
 }

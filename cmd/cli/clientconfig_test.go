@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
@@ -37,7 +38,7 @@ func TestConfigSetChangesOneSetting(t *testing.T) {
 	for _, line := range []string{
 		"basic-auth-creds ann:p:w", "timeout 1m", "tls-ca-file ca.pem", "tls-cert c.pem k.pem", "tls-insecure-skip-verify true",
 	} {
-		if output, code := runConfig(t, path, append([]string{"set"}, strings.Fields(line)...)...); code != ExitDone {
+		if output, code := runConfig(t, path, append([]string{"set"}, strings.Fields(line)...)...); code != exit.Done {
 			t.Errorf("%s: %s", line, output)
 		}
 	}
@@ -70,10 +71,10 @@ func TestConfigSetChangesOneSetting(t *testing.T) {
 
 func TestConfigSetMakesTheFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "config.yaml")
-	if output, code := runConfig(t, path, "set", "server", "cp.example:50051"); code != ExitDone {
+	if output, code := runConfig(t, path, "set", "server", "cp.example:50051"); code != exit.Done {
 		t.Fatal(output)
 	}
-	if output, code := runConfig(t, path, "list"); code != ExitDone || output != "endpoint: cp.example:50051\n" {
+	if output, code := runConfig(t, path, "list"); code != exit.Done || output != "endpoint: cp.example:50051\n" {
 		t.Errorf("%d: %s", code, output)
 	}
 	info, err := os.Stat(path)
@@ -87,20 +88,20 @@ func TestConfigSetRefusals(t *testing.T) {
 	for _, line := range []string{
 		"basic-auth-creds ann", "timeout soon", "tls-insecure-skip-verify maybe", "tls-cert c.pem", "server", "server a b",
 	} {
-		if output, code := runConfig(t, path, append([]string{"set"}, strings.Fields(line)...)...); code != ExitUsage {
+		if output, code := runConfig(t, path, append([]string{"set"}, strings.Fields(line)...)...); code != exit.Usage {
 			t.Errorf("%s: exit code %d, %s", line, code, output)
 		}
 	}
 	if _, err := os.Stat(path); err == nil {
 		t.Error("a refused change made a file")
 	}
-	if output, code := runConfig(t, path, "list"); code != ExitFailed {
+	if output, code := runConfig(t, path, "list"); code != exit.Failed {
 		t.Errorf("a named file that is not there: %d, %s", code, output)
 	}
 	if err := os.WriteFile(path, []byte("[]"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if output, code := runConfig(t, path, "set", "server", "a:1"); code != ExitFailed || !strings.Contains(output, "expected a map") {
+	if output, code := runConfig(t, path, "set", "server", "a:1"); code != exit.Failed || !strings.Contains(output, "expected a map") {
 		t.Errorf("%d, %s", code, output)
 	}
 }
@@ -122,7 +123,7 @@ empty: {password: "", client_secret: null, key: /k.pem}
 		t.Fatal(err)
 	}
 	output, code := runConfig(t, path, "list")
-	if code != ExitDone || strings.Contains(output, "SECRET") {
+	if code != exit.Done || strings.Contains(output, "SECRET") {
 		t.Errorf("%d:\n%s", code, output)
 	}
 	if n := strings.Count(output, redacted); n != 9 {

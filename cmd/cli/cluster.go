@@ -11,6 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -64,7 +67,7 @@ func joinClusterCommand(c *Client, printer *Printer) *cobra.Command {
 			"The new member has no vote at first; the command shows its progress and returns when it votes, " +
 			"or when an operator demotes it. " + longWaitHelp + " If that ends first, the exit code is 3, " +
 			"and the replica will vote later. You may repeat the command.",
-		Args: namedArgs("HOST:PORT"),
+		Args: cmdline.NamedArgs("HOST:PORT"),
 		RunE: func(command *cobra.Command, args []string) error { return joinCluster(c, printer, command, args[0]) },
 	}
 }
@@ -83,7 +86,7 @@ func joinCluster(c *Client, printer *Printer, command *cobra.Command, address st
 	case err != nil && last != nil && !last.GetDone():
 		// Progress arrives only after the cluster has admitted the replica. So the join succeeded, and
 		// only the wait until the replica becomes a voter failed.
-		return &exitError{ExitUnknownOutcome, fmt.Errorf("%s joined, does not vote yet; repeat the command to wait for it: %w", last.GetReplicaId(), err)}
+		return exit.WithCode(exit.UnknownOutcome, fmt.Errorf("%s joined, does not vote yet; repeat the command to wait for it: %w", last.GetReplicaId(), err))
 	case err != nil && reached.isOutcomeUnknown(err):
 		return unknownOutcome(err)
 	case err != nil || printer.Format.isHumanReadable():
@@ -164,7 +167,7 @@ func removeReplica(c *Client, printer *Printer, command *cobra.Command, replica 
 		return err
 	}
 	id := replica // If the name matches no member or several, it is sent unchanged, for the leader to resolve.
-	meant := filterSlice(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetName() == replica || r.GetReplicaId() == replica })
+	meant := xslices.Filter(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetName() == replica || r.GetReplicaId() == replica })
 	if len(meant) == 1 {
 		id = meant[0].GetReplicaId()
 	}
@@ -181,7 +184,7 @@ func allowCommand(c *Client, printer *Printer) *cobra.Command {
 		Short: "Let a new replica join under the name of a removed one",
 		Long: "Let a new replica join under the name of a removed one. With cluster.tls.peer_identity.mode \"require\" " +
 			"a removed name cannot join, because the old certificate may still be valid. You may repeat the command.",
-		Args: namedArgs("NAME"),
+		Args: cmdline.NamedArgs("NAME"),
 		RunE: func(command *cobra.Command, args []string) error {
 			return submitAndPrint(c, printer, command, "allow "+args[0], &slimcppb.AllowReplicaRequest{Name: args[0]}, API.AllowReplica, "A new replica may join as '"+args[0]+"'", args[0])
 		},
@@ -209,7 +212,7 @@ func transferCommand(c *Client, printer *Printer) *cobra.Command {
 		Short: "Transfer the leadership to another member",
 		Long: "Transfer the leadership to the member named, by name or id, or to the one that is most up to date. " +
 			"It must vote, be healthy and be up to date.",
-		Args:              namedArgs("[REPLICA]"),
+		Args:              cmdline.NamedArgs("[REPLICA]"),
 		ValidArgsFunction: completeArgs(replicaNames(c)),
 		RunE: func(command *cobra.Command, args []string) error {
 			request := &slimcppb.TransferLeadershipRequest{To: strings.Join(args, "")}

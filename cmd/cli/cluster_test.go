@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -180,7 +181,7 @@ func (s *stub) RestoreSnapshot(stream grpc.ClientStreamingServer[slimcppb.Restor
 func TestClusterStatusOfANonMember(t *testing.T) {
 	isolate(t)
 	got := run(t, Options{}, "cluster", "status", "--server", serve(t, &stub{empty: true}))
-	if got.code != ExitDone || !strings.HasPrefix(got.stdout, "Replica cp-1 is not a member of a cluster: ") {
+	if got.code != exit.Done || !strings.HasPrefix(got.stdout, "Replica cp-1 is not a member of a cluster: ") {
 		t.Errorf("exit code %d:\n%s%s", got.code, got.stdout, got.stderr)
 	}
 }
@@ -206,7 +207,7 @@ func TestQuorumLost(t *testing.T) {
 	isolate(t)
 	address := serve(t, &stub{alone: true})
 	got := run(t, Options{}, "cluster", "status", "--server", address)
-	if got.code != ExitDone || got.stderr != "" {
+	if got.code != exit.Done || got.stderr != "" {
 		t.Errorf("exit code %d: %s", got.code, got.stderr)
 	}
 	compareGolden(t, filepath.Join("testdata", "slim-cp", "cluster-status-alone.txt"), got.stdout)
@@ -234,7 +235,7 @@ func TestSlowMembersAreNoLostQuorum(t *testing.T) {
 	for _, asked := range []string{"cp-1-0a1b2c3d", "cp-2-00000002"} {
 		isolate(t)
 		got := run(t, Options{}, "cluster", "status", "-o", "json", "--server", serve(t, &stub{slow: slow(asked)}))
-		if got.code != ExitDone || strings.Contains(got.stdout, "quorum lost") || !strings.Contains(got.stdout, "LEADER") {
+		if got.code != exit.Done || strings.Contains(got.stdout, "quorum lost") || !strings.Contains(got.stdout, "LEADER") {
 			t.Errorf("%s was asked: exit code %d:\n%s", asked, got.code, got.stdout)
 		}
 	}
@@ -247,9 +248,9 @@ func TestUnfinishedJoin(t *testing.T) {
 		code   int
 		want   string
 	}{
-		"taken in":  {&stub{novote: true}, ExitUnknownOutcome, "cp-2-00000002 joined, does not vote yet; repeat the command to wait for it"},
-		"no answer": {&stub{hang: true}, ExitUnknownOutcome, "no answer within 1s (the change may or may not have been made"},
-		"refused":   {&stub{fail: status.Error(codes.FailedPrecondition, "no")}, ExitFailed, "FAILED_PRECONDITION: no\n"},
+		"taken in":  {&stub{novote: true}, exit.UnknownOutcome, "cp-2-00000002 joined, does not vote yet; repeat the command to wait for it"},
+		"no answer": {&stub{hang: true}, exit.UnknownOutcome, "no answer within 1s (the change may or may not have been made"},
+		"refused":   {&stub{fail: status.Error(codes.FailedPrecondition, "no")}, exit.Failed, "FAILED_PRECONDITION: no\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			isolate(t)
@@ -268,7 +269,7 @@ func TestSnapshotFileTrouble(t *testing.T) {
 	address := serve(t, &stub{snapshot: savedState(t)})
 	file := filepath.Join(home, "none", "state")
 	got := run(t, Options{}, "snapshot", "save", file, "--server", address)
-	if got.code != ExitFailed || strings.Contains(got.stderr, address) {
+	if got.code != exit.Failed || strings.Contains(got.stderr, address) {
 		t.Errorf("exit code %d: %s", got.code, got.stderr)
 	}
 	checkErrorLine(t, got.stderr, "Error: save snapshot: open "+file+": no such file or directory\n")
@@ -281,14 +282,14 @@ func TestSnapshotCommands(t *testing.T) {
 	want := "cluster: c1\n  last change: -\n  nodes: 0, links: 0, names: 0, segments: 1, secrets: 0\n"
 	for _, line := range []string{"save " + file + " --server " + address, "inspect " + file} {
 		got := run(t, Options{}, append([]string{"snapshot"}, strings.Fields(line)...)...)
-		if got.code != ExitDone || !strings.Contains(got.stdout, want) {
+		if got.code != exit.Done || !strings.Contains(got.stdout, want) {
 			t.Errorf("%s: exit code %d:\n%s%s", line, got.code, got.stdout, got.stderr)
 		}
 	}
 	saved := string(server.snapshot)
 	for _, force := range []bool{false, true} {
 		got := run(t, Options{}, "snapshot", "restore", file, "--server", address, fmt.Sprintf("--force=%v", force), "-o", "wide")
-		if got.code != ExitDone || !strings.Contains(got.stdout, "generation: 2") || string(server.snapshot) != saved {
+		if got.code != exit.Done || !strings.Contains(got.stdout, "generation: 2") || string(server.snapshot) != saved {
 			t.Errorf("restore: exit code %d:\n%s%s", got.code, got.stdout, got.stderr)
 		}
 		if first, ok := server.lastRequest().(*slimcppb.RestoreSnapshotRequest); !ok || first.GetOptions().GetForce() != force {
@@ -307,7 +308,7 @@ func TestSnapshotGoesWhereItIsAskedTo(t *testing.T) {
 	server := &stub{snapshot: savedState(t)}
 	address := serve(t, server)
 	got := run(t, Options{}, "snapshot", "save", "-", "--server", address)
-	if got.code != ExitDone || got.stdout != string(server.snapshot) {
+	if got.code != exit.Done || got.stdout != string(server.snapshot) {
 		t.Errorf("to standard output: exit code %d, %d bytes: %s", got.code, len(got.stdout), got.stderr)
 	}
 
@@ -321,7 +322,7 @@ func TestSnapshotGoesWhereItIsAskedTo(t *testing.T) {
 		read <- string(content)
 	}()
 	got = run(t, Options{}, "snapshot", "save", pipe, "--server", address)
-	if content := <-read; got.code != ExitDone || content != string(server.snapshot) {
+	if content := <-read; got.code != exit.Done || content != string(server.snapshot) {
 		t.Errorf("to a pipe: exit code %d, %d bytes: %s", got.code, len(content), got.stderr)
 	}
 	if info, err := os.Lstat(pipe); err != nil || info.Mode()&os.ModeNamedPipe == 0 {
@@ -334,12 +335,12 @@ func TestSnapshotGoesWhereItIsAskedTo(t *testing.T) {
 	}
 	got = run(t, Options{}, "snapshot", "save", link, "--server", address)
 	content, err := os.ReadFile(victim)
-	if got.code != ExitDone || err != nil || string(content) != "mine" {
+	if got.code != exit.Done || err != nil || string(content) != "mine" {
 		t.Errorf("over a link: exit code %d, it leads to %q, %v: %s", got.code, content, err, got.stderr)
 	}
 
 	server.snapshot = server.snapshot[:len(server.snapshot)/2]
-	if got := run(t, Options{}, "snapshot", "save", "-", "--server", address); got.code == ExitDone {
+	if got := run(t, Options{}, "snapshot", "save", "-", "--server", address); got.code == exit.Done {
 		t.Error("half a state went to standard output, and the exit code is 0")
 	}
 }
@@ -367,7 +368,7 @@ func TestSnapshotGoesToOpenFiles(t *testing.T) {
 		root.SetArgs([]string{"snapshot", "save", fmt.Sprintf("/proc/self/fd/%d", file.Fd()), "--server", address})
 		code := Execute(t.Context(), root)
 		content, err := os.ReadFile(file.Name())
-		if code != ExitDone || err != nil || string(content) != string(server.snapshot) {
+		if code != exit.Done || err != nil || string(content) != string(server.snapshot) {
 			t.Errorf("to %s: exit code %d, %d bytes, %v: %s", name, code, len(content), err, stderr.String())
 		}
 	}
@@ -389,7 +390,7 @@ func TestBadSnapshotIsNotKept(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := run(t, Options{}, "snapshot", "save", file, "--server", serve(t, server))
-			if got.code != ExitFailed || strings.Count(got.stderr, "\n") != 1 || strings.Contains(got.stderr, "rpc error") {
+			if got.code != exit.Failed || strings.Count(got.stderr, "\n") != 1 || strings.Contains(got.stderr, "rpc error") {
 				t.Errorf("exit code %d: %s", got.code, got.stderr)
 			}
 			content, err := os.ReadFile(file)
@@ -416,7 +417,7 @@ func TestInspectTellsWhatIsWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := run(t, Options{}, "snapshot", "inspect", file)
-	if got.code != ExitFailed || !strings.Contains(got.stderr, "the index is 9223372036854775808") ||
+	if got.code != exit.Failed || !strings.Contains(got.stderr, "the index is 9223372036854775808") ||
 		!strings.Contains(got.stderr, "the term is 9223372036854775808") || !strings.Contains(got.stderr, "2 problems") {
 		t.Errorf("exit code %d: %s%s", got.code, got.stdout, got.stderr)
 	}
@@ -431,7 +432,7 @@ func TestDamagedSnapshotIsNotSent(t *testing.T) {
 	}
 	server := &stub{}
 	got := run(t, Options{}, "snapshot", "restore", file, "--server", serve(t, server))
-	if got.code != ExitFailed || server.calls() != 0 || !strings.Contains(got.stderr, file) {
+	if got.code != exit.Failed || server.calls() != 0 || !strings.Contains(got.stderr, file) {
 		t.Errorf("exit code %d after %d calls: %s", got.code, server.calls(), got.stderr)
 	}
 }
@@ -445,13 +446,13 @@ func TestChangeIsSentAgain(t *testing.T) {
 		calls int
 		code  int
 	}{
-		"at once":         {nil, 1, ExitDone},
-		"refused":         {[]error{refused}, 1, ExitFailed},
-		"at the second":   {[]error{unavailable, nil}, 2, ExitDone},
-		"not at all":      {[]error{unavailable, unavailable, nil}, 2, ExitFailed},
-		"refused in time": {[]error{unavailable, refused}, 2, ExitFailed},
-		"unknown then":    {[]error{unavailable, status.Error(codes.Aborted, "outcome unknown")}, 2, ExitUnknownOutcome},
-		"unknown at once": {[]error{status.Error(codes.Aborted, "outcome unknown")}, 1, ExitUnknownOutcome},
+		"at once":         {nil, 1, exit.Done},
+		"refused":         {[]error{refused}, 1, exit.Failed},
+		"at the second":   {[]error{unavailable, nil}, 2, exit.Done},
+		"not at all":      {[]error{unavailable, unavailable, nil}, 2, exit.Failed},
+		"refused in time": {[]error{unavailable, refused}, 2, exit.Failed},
+		"unknown then":    {[]error{unavailable, status.Error(codes.Aborted, "outcome unknown")}, 2, exit.UnknownOutcome},
+		"unknown at once": {[]error{status.Error(codes.Aborted, "outcome unknown")}, 1, exit.UnknownOutcome},
 	} {
 		t.Run(name, func(t *testing.T) {
 			isolate(t)

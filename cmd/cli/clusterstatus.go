@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -68,7 +69,7 @@ func (s *clusterCheck) run(command *cobra.Command) error {
 	}
 	failOnProblem := s.exitCode || s.wait || s.expectedReplicas > 0
 	if problem := clusterProblem(answer, s.expectedReplicas); err == nil && failOnProblem && problem != "" {
-		return notConverged(replicaIDsToNames(s.printer, answer).Replace(problem))
+		return exit.NotConvergedError(replicaIDsToNames(s.printer, answer).Replace(problem))
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -55,17 +56,17 @@ func TestClusterStatusSaysWhenTheNextReplicaMayGo(t *testing.T) {
 		says   string
 	}{
 		"all is well":      {func(*slimcppb.ClusterStatusResponse) {}, 0, ""},
-		"one is not ready": {func(a *slimcppb.ClusterStatusResponse) { a.Replicas[2].Ready = &no }, ExitNotConverged, "cp-3 is not ready"},
+		"one is not ready": {func(a *slimcppb.ClusterStatusResponse) { a.Replicas[2].Ready = &no }, exit.NotConverged, "cp-3 is not ready"},
 		"one is not healthy": {func(a *slimcppb.ClusterStatusResponse) {
 			a.Replicas[1].Healthy, a.Replicas[1].Problem = false, "its disk is full"
-		}, ExitNotConverged, "its disk is full"},
-		"nobody leads": {func(a *slimcppb.ClusterStatusResponse) { a.LeaderId = "" }, ExitNotConverged, "nobody leads"},
+		}, exit.NotConverged, "its disk is full"},
+		"nobody leads": {func(a *slimcppb.ClusterStatusResponse) { a.LeaderId = "" }, exit.NotConverged, "nobody leads"},
 		"no quorum": {func(a *slimcppb.ClusterStatusResponse) {
 			a.LeaderId, a.QuorumLost = "", true
-		}, ExitNotConverged, "the quorum is lost"},
+		}, exit.NotConverged, "the quorum is lost"},
 		"one does not vote yet": {func(a *slimcppb.ClusterStatusResponse) {
 			a.Replicas[1].Role = slimcppb.ReplicaRole_REPLICA_ROLE_NON_VOTER
-		}, ExitNotConverged, "cp-2 does not vote yet"},
+		}, exit.NotConverged, "cp-2 does not vote yet"},
 		"one is demoted": {func(a *slimcppb.ClusterStatusResponse) {
 			a.Replicas[1].Role = slimcppb.ReplicaRole_REPLICA_ROLE_DEMOTED
 		}, 0, ""},
@@ -104,7 +105,7 @@ func TestClusterStatusWaits(t *testing.T) {
 		return threeReplicas(func(a *slimcppb.ClusterStatusResponse) { a.Replicas[0].Ready = &no }), nil
 	}}
 	got = run(t, Options{}, "cluster", "status", "--wait", "--timeout", "1s", "--server", serve(t, never))
-	if got.code != ExitNotConverged || never.asked.Load() < 2 || !strings.Contains(got.stderr, "cp-1 is not ready") {
+	if got.code != exit.NotConverged || never.asked.Load() < 2 || !strings.Contains(got.stderr, "cp-1 is not ready") {
 		t.Errorf("exit code %d after %d looks: %s", got.code, never.asked.Load(), got.stderr)
 	}
 }
@@ -117,7 +118,7 @@ func TestClusterStatusWaitsForExpectedReplicas(t *testing.T) {
 	}}
 	args := []string{"cluster", "status", "--expect-replicas", "3", "--server", serve(t, server)}
 	got := run(t, Options{}, args...)
-	if got.code != ExitNotConverged || !strings.Contains(got.stderr, "1 of 3 expected replicas") {
+	if got.code != exit.NotConverged || !strings.Contains(got.stderr, "1 of 3 expected replicas") {
 		t.Errorf("with one member: exit code %d, %s", got.code, got.stderr)
 	}
 	got = run(t, Options{}, append(args, "--wait")...)

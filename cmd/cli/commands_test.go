@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 	"testing"
 
@@ -10,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -79,9 +78,9 @@ func TestSpellings(t *testing.T) {
 			isolate(t)
 			server := &stub{}
 			arguments := append(strings.Fields(c.line), "--server", serve(t, server))
-			want := ExitDone
+			want := exit.Done
 			if c.method == "ExplainRoute" { // it does not work
-				want = ExitNotConverged
+				want = exit.NotConverged
 			}
 			if got := run(t, Options{Dialect: c.dialect}, arguments...); got.code != want {
 				t.Fatalf("exit code %d: %s", got.code, got.stderr)
@@ -165,8 +164,8 @@ func TestWrongUsage(t *testing.T) {
 			isolate(t)
 			server := &stub{}
 			got := run(t, Options{Dialect: c.dialect, Server: serve(t, server)}, strings.Fields(c.line)...)
-			if got.code != ExitUsage || got.stdout != "" {
-				t.Errorf("exit code %d, stdout %q; want %d and nothing", got.code, got.stdout, ExitUsage)
+			if got.code != exit.Usage || got.stdout != "" {
+				t.Errorf("exit code %d, stdout %q; want %d and nothing", got.code, got.stdout, exit.Usage)
 			}
 			checkErrorLine(t, got.stderr, c.want...)
 			if strings.Contains(got.stderr, "hidden") {
@@ -222,8 +221,8 @@ func TestRefusals(t *testing.T) {
 	for _, c := range cases {
 		server.fail = c.answer
 		got := run(t, Options{Dialect: c.dialect}, append(strings.Fields(c.line), "--server", address)...)
-		if got.code != ExitFailed || got.stdout != "" || got.stderr != c.want {
-			t.Errorf("%s: exit code %d, stdout %q, stderr\n%q; want %d, nothing and\n%q", c.line, got.code, got.stdout, got.stderr, ExitFailed, c.want)
+		if got.code != exit.Failed || got.stdout != "" || got.stderr != c.want {
+			t.Errorf("%s: exit code %d, stdout %q, stderr\n%q; want %d, nothing and\n%q", c.line, got.code, got.stdout, got.stderr, exit.Failed, c.want)
 		}
 	}
 }
@@ -234,8 +233,8 @@ func TestNobodyListens(t *testing.T) {
 	address := listener.Addr().String()
 	_ = listener.Close()
 	got := run(t, Options{}, "node", "list", "--server", address)
-	if got.code != ExitFailed {
-		t.Errorf("exit code %d, want %d", got.code, ExitFailed)
+	if got.code != exit.Failed {
+		t.Errorf("exit code %d, want %d", got.code, exit.Failed)
 	}
 	checkErrorLine(t, got.stderr, "list nodes at "+address, "UNAVAILABLE", "connection refused")
 }
@@ -244,8 +243,8 @@ func TestTimeoutCoversTheAnswer(t *testing.T) {
 	isolate(t)
 	server := &stub{hang: true}
 	got := run(t, Options{}, "node", "list", "--timeout", "500ms", "--server", serve(t, server))
-	if got.code != ExitFailed || server.lastMethod() != "ListNodes" {
-		t.Errorf("exit code %d after %q, want %d", got.code, server.lastMethod(), ExitFailed)
+	if got.code != exit.Failed || server.lastMethod() != "ListNodes" {
+		t.Errorf("exit code %d after %q, want %d", got.code, server.lastMethod(), exit.Failed)
 	}
 	checkErrorLine(t, got.stderr, ": no answer within 500ms\n")
 }
@@ -255,29 +254,7 @@ func TestLargeAnswer(t *testing.T) {
 	isolate(t)
 	const size = 5 << 20
 	got := run(t, Options{}, "connection", "list", "-n", "a", "-o", "wide", "--server", serve(t, &stub{linkIDBytes: size}))
-	if got.code != ExitDone || len(got.stdout) < size {
+	if got.code != exit.Done || len(got.stdout) < size {
 		t.Errorf("exit code %d, %d bytes: %.200s", got.code, len(got.stdout), got.stderr)
-	}
-}
-
-type codedError struct{ code int }
-
-func (e codedError) Error() string { return "coded" }
-func (e codedError) ExitCode() int { return e.code }
-
-func TestExitCode(t *testing.T) {
-	for _, c := range []struct {
-		err  error
-		want int
-	}{
-		{nil, 0},
-		{errors.New("broken"), 1},
-		{status.Error(codes.Unavailable, ""), 1},
-		{fmt.Errorf("more: %w", usageErrorf("wrong")), 2},
-		{fmt.Errorf("more: %w", codedError{11}), 11},
-	} {
-		if got := ExitCode(c.err); got != c.want {
-			t.Errorf("ExitCode(%v) = %d, want %d", c.err, got, c.want)
-		}
 	}
 }

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // completionTimeout bounds how long a shell waits for completions after the tab key.
@@ -18,12 +18,6 @@ const completionTimeout = 3 * time.Second
 
 // maxCompletions bounds the names that are fetched for a completion.
 const maxCompletions = 1000
-
-// completeFlag registers the shell completion of a flag's values.
-func completeFlag(command *cobra.Command, flag string, complete cobra.CompletionFunc) {
-	// Registration fails only if the flag does not exist or already has a completion.
-	_ = command.RegisterFlagCompletionFunc(flag, complete)
-}
 
 // candidateFunc returns the shell completions of a word with the given prefix. On an error it returns
 // no candidates and prints nothing, since a message would land in the middle of the command line.
@@ -46,7 +40,7 @@ func completeWith(fetch candidateFunc) cobra.CompletionFunc {
 		ctx, cancel := context.WithTimeout(command.Context(), completionTimeout)
 		defer cancel()
 		command.SetContext(ctx)
-		found := filterSlice(fetch(command, prefix), func(name string) bool {
+		found := xslices.Filter(fetch(command, prefix), func(name string) bool {
 			return strings.HasPrefix(name, prefix) && name == printable(name) && strings.IndexAny(name, "-:=_") != 0 &&
 				!strings.ContainsAny(name, " !\"#$&'()*;<>?[\\]^`{|}~")
 		})
@@ -58,14 +52,14 @@ func completeWith(fetch candidateFunc) cobra.CompletionFunc {
 func nodeNames(c *Client) candidateFunc {
 	return func(command *cobra.Command, _ string) []string {
 		nodes, _ := fetchNodes(c, command, "list nodes")
-		return mapSlice(nodes, (*controlplanepb.NodeEntry).GetId)
+		return xslices.Map(nodes, (*controlplanepb.NodeEntry).GetId)
 	}
 }
 
 func groupNames(c *Client) candidateFunc {
 	return func(command *cobra.Command, _ string) []string {
 		groups, _ := fetchGroups(c, command, "list groups", domainNoun())
-		return mapSlice(groups, (*controlplanepb.DomainEntry).GetDomainName)
+		return xslices.Map(groups, (*controlplanepb.DomainEntry).GetDomainName)
 	}
 }
 
@@ -73,7 +67,7 @@ func groupNames(c *Client) candidateFunc {
 func serviceNames(c *Client) candidateFunc {
 	return func(command *cobra.Command, prefix string) []string {
 		names, _ := fetchNames(c, command, &slimcppb.ListNamesRequest{Prefix: prefix, Limit: maxCompletions})
-		return mapSlice(names, func(name *slimcppb.NameInfo) string {
+		return xslices.Map(names, func(name *slimcppb.NameInfo) string {
 			return name.GetName()[:max(0, strings.LastIndexByte(name.GetName(), '/'))]
 		})
 	}
@@ -82,14 +76,14 @@ func serviceNames(c *Client) candidateFunc {
 func segmentNames(c *Client) candidateFunc {
 	return func(command *cobra.Command, _ string) []string {
 		segments, _ := fetchSegments(c, command)
-		return mapSlice(segments, (*controlplanepb.SegmentEntry).GetName)
+		return xslices.Map(segments, (*controlplanepb.SegmentEntry).GetName)
 	}
 }
 
 func replicaNames(c *Client) candidateFunc {
 	return func(command *cobra.Command, _ string) []string {
 		answer, _ := clusterStatus(c, command, "cluster status")
-		return mapSlice(answer.GetReplicas(), (*slimcppb.ReplicaStatus).GetName)
+		return xslices.Map(answer.GetReplicas(), (*slimcppb.ReplicaStatus).GetName)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/server/preflight"
@@ -55,7 +57,7 @@ func addFileArgument(command *cobra.Command, file *string) {
 			return fmt.Errorf("FILE is missing: %s FILE, or --%s FILE", command.CommandPath(), configFlag)
 		}
 		*file = args[0]
-		return namedArgs("FILE")(command, args)
+		return cmdline.NamedArgs("FILE")(command, args)
 	}
 }
 
@@ -104,7 +106,7 @@ func checkConfig(command *cobra.Command, path string, strict bool) error {
 	if valid {
 		text.WriteString(colours.paint(green, printable(path)+verdict) + "\n")
 	}
-	keys := mapSlice(problems, func(p input.Problem) string { return p.Key })
+	keys := xslices.Map(problems, func(p input.Problem) string { return p.Key })
 	if err := writeOutput(command, text.String(), map[string]any{"file": path, "valid": valid, "problems": documents}, keys); err != nil || valid {
 		return err
 	}

@@ -1,6 +1,10 @@
 package cli
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+)
 
 func TestConfigCheck(t *testing.T) {
 	isolate(t)
@@ -13,23 +17,23 @@ func TestConfigCheck(t *testing.T) {
 		code        int
 		want        []string
 	}{
-		{"{}", "--strict", ExitDone, []string{"x.yaml is valid"}},
-		{"", "", ExitFailed, []string{"error: x.yaml:1: the file is empty", "write {}"}},
-		{misspelled, "", ExitDone, []string{"warning: x.yaml:1: reconciler.worker", "did you mean workers?", "is valid"}},
-		{misspelled, "--strict -o json", ExitFailed, []string{`"valid": false`, `"line": 1,`, `"severity": "WARNING"`}},
-		{policy, "", ExitFailed, []string{"error: x.yaml:1: northbound.auth.policy"}},
-		{misspelled + "topolgy: {}\n" + policy, "", ExitFailed, []string{"did you mean topology?", "2 error(s) and 1 warning(s)"}},
-		{"services: {slim/0: {node_id: a}}", "", ExitDone, []string{"x.yaml:1: services: this is a SLIM node's file", "no replica starts", "x.yaml was not checked"}},
-		{"services: {slim/0: {node_id: a}}", "--strict", ExitFailed, []string{"a SLIM node's file"}},
-		{"services: {}\nsouthbound: {endpoint: '127.0.0.1:1', tls: {insecure: true}}", "", ExitDone, []string{"services: unknown key", "x.yaml is valid"}},
-		{"a: [", "", ExitFailed, []string{"not YAML"}},
-		{"a: ${file:none}", "", ExitFailed, []string{"1 error(s)"}},
+		{"{}", "--strict", exit.Done, []string{"x.yaml is valid"}},
+		{"", "", exit.Failed, []string{"error: x.yaml:1: the file is empty", "write {}"}},
+		{misspelled, "", exit.Done, []string{"warning: x.yaml:1: reconciler.worker", "did you mean workers?", "is valid"}},
+		{misspelled, "--strict -o json", exit.Failed, []string{`"valid": false`, `"line": 1,`, `"severity": "WARNING"`}},
+		{policy, "", exit.Failed, []string{"error: x.yaml:1: northbound.auth.policy"}},
+		{misspelled + "topolgy: {}\n" + policy, "", exit.Failed, []string{"did you mean topology?", "2 error(s) and 1 warning(s)"}},
+		{"services: {slim/0: {node_id: a}}", "", exit.Done, []string{"x.yaml:1: services: this is a SLIM node's file", "no replica starts", "x.yaml was not checked"}},
+		{"services: {slim/0: {node_id: a}}", "--strict", exit.Failed, []string{"a SLIM node's file"}},
+		{"services: {}\nsouthbound: {endpoint: '127.0.0.1:1', tls: {insecure: true}}", "", exit.Done, []string{"services: unknown key", "x.yaml is valid"}},
+		{"a: [", "", exit.Failed, []string{"not YAML"}},
+		{"a: ${file:none}", "", exit.Failed, []string{"1 error(s)"}},
 	} {
 		writeFile(t, "x.yaml", c.file)
 		got := runLine(t, "", "config check x.yaml "+c.flags, c.code)
 		wantParts(t, got.stdout+got.stderr, c.want...)
 	}
-	wantParts(t, runLine(t, "", "config check none.yaml", ExitFailed).stdout, "no such file")
+	wantParts(t, runLine(t, "", "config check none.yaml", exit.Failed).stdout, "no such file")
 }
 
 func TestConfigExplain(t *testing.T) {
@@ -40,7 +44,7 @@ func TestConfigExplain(t *testing.T) {
 		"southbound[1].tls.source.cert": "socket_path: PATH} (docs/security.md#spire)",
 		"northbound.http2_only":         "no effect",
 	} {
-		wantParts(t, runLine(t, "", "config explain "+key, ExitDone).stdout, want)
+		wantParts(t, runLine(t, "", "config explain "+key, exit.Done).stdout, want)
 	}
 	for key, want := range map[string]string{
 		"sessions.failover_grase": "did you mean sessions.failover_grace?",
@@ -48,6 +52,6 @@ func TestConfigExplain(t *testing.T) {
 		"logging.level":           "write tracing.log_level",
 		"southbound.roles":        "unknown key",
 	} {
-		checkErrorLine(t, runLine(t, "", "config explain "+key, ExitFailed).stderr, want)
+		checkErrorLine(t, runLine(t, "", "config explain "+key, exit.Failed).stderr, want)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
@@ -33,7 +34,7 @@ func connectionListCommand(l *lister) *cobra.Command {
 	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "id of the node to ask")
 	// The flag was defined just above; the only error is that it does not exist.
 	_ = list.MarkFlagRequired(nodeIDFlag)
-	completeFlag(list, nodeIDFlag, completeWith(nodeNames(l.client)))
+	cmdline.CompleteFlag(list, nodeIDFlag, completeWith(nodeNames(l.client)))
 	return list
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/consoleproxy"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
@@ -86,7 +87,7 @@ func adminEndpoints(c *Client, command *cobra.Command, list string) ([]dial.Endp
 		for _, server := range servers {
 			admin, err := adminEndpoint(server.Endpoint, text)
 			if err != nil {
-				return nil, usageErrorf("--admin %q: %w", text, err)
+				return nil, exit.UsageErrorf("--admin %q: %w", text, err)
 			}
 			if !slices.ContainsFunc(all, func(known dial.Endpoint) bool { return known.Address == admin.Address }) {
 				all = append(all, admin)

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 )
 
 func TestAdminListenersOfTheConsole(t *testing.T) {
@@ -37,7 +39,7 @@ func TestAdminListenersOfTheConsole(t *testing.T) {
 			}
 			got = append(got, each.Address)
 		}
-		if ExitCode(err) == ExitUsage {
+		if exit.Code(err) == exit.Usage {
 			got = append(got, "wrong usage")
 		}
 		if strings.Join(got, ", ") != c.want {
@@ -52,7 +54,7 @@ func TestConsoleWithoutAReplicaFails(t *testing.T) {
 	if err := closed.Close(); err != nil {
 		t.Fatal(err)
 	}
-	got := runLine(t, DefaultServer, fmt.Sprintf("console --server %s --admin %[1]s", closed.Addr()), ExitFailed)
+	got := runLine(t, DefaultServer, fmt.Sprintf("console --server %s --admin %[1]s", closed.Addr()), exit.Failed)
 	wantParts(t, got.stderr, "no replica serves the console", closed.Addr().String(), "refused")
 	if got.stdout != "" {
 		t.Errorf("it prints %s", got.stdout)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
@@ -54,17 +56,17 @@ var validContextName = regexp.MustCompile(`^[A-Za-z0-9][\w.@-]{0,62}$`)
 
 func checkContext(name string, saved savedContext) error {
 	if !validContextName.MatchString(name) {
-		return usageErrorf("name %q: accepted are 1 to 63 letters, digits and . _ - @, a letter or digit first", name)
+		return exit.UsageErrorf("name %q: accepted are 1 to 63 letters, digits and . _ - @, a letter or digit first", name)
 	}
 	if saved.BasicAuth != "" && !strings.Contains(saved.BasicAuth, ":") {
-		return usageErrorf("--%s: accepted is USERNAME:PASSWORD", basicAuthFlag)
+		return exit.UsageErrorf("--%s: accepted is USERNAME:PASSWORD", basicAuthFlag)
 	}
 	if slices.Contains([]string{saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile, saved.TLS.KeyFile}, input.Stdin) {
-		return usageErrorf("a context saves the paths of files, so it cannot name standard input")
+		return exit.UsageErrorf("a context saves the paths of files, so it cannot name standard input")
 	}
 	for _, server := range splitServers(saved.Server) {
 		if _, _, err := dial.Parse(server); err != nil {
-			return usageErrorf("--%s %q: %w", serverFlag, saved.Server, err)
+			return exit.UsageErrorf("--%s %q: %w", serverFlag, saved.Server, err)
 		}
 	}
 	return nil
@@ -163,7 +165,7 @@ func listContexts(printer *Printer, command *cobra.Command) error {
 				"ca_file": saved.TLS.CAFile, "cert_file": saved.TLS.CertFile, "key_file": saved.TLS.KeyFile, "insecure_skip_verify": saved.TLS.SkipVerify,
 				"server_name": saved.TLS.ServerName,
 			},
-		}, mapSlice([]string{
+		}, xslices.Map([]string{
 			name, mark, servers, user, saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile, program, saved.TLS.ServerName,
 		}, orAbsent)...)
 	}

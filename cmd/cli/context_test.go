@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
@@ -14,7 +15,7 @@ func TestContextsChooseServerAndCredentials(t *testing.T) {
 	prod, test, other := &stub{}, &stub{}, &stub{}
 	addresses := strings.NewReplacer("PROD", serve(t, prod), "TEST", serve(t, test), "OTHER", serve(t, other))
 	do := func(line string) outcome {
-		return runLine(t, addresses.Replace("OTHER"), addresses.Replace(line), ExitDone)
+		return runLine(t, addresses.Replace("OTHER"), addresses.Replace(line), exit.Done)
 	}
 	asks := func(flags string, want *stub, authorization string) {
 		t.Helper()
@@ -62,9 +63,9 @@ func TestContextsKeepTLS(t *testing.T) {
 	address := serve(t, &stub{})
 	certificate, key := newAuthority(t).issue(t, "alice")
 	for _, tls := range []string{"--tls.insecure_skip_verify", "--tls.ca_file " + certificate, "--tls.cert_file " + certificate + " --tls.key_file " + key} {
-		runLine(t, "", "context add prod --server "+address+" "+tls, ExitDone)
+		runLine(t, "", "context add prod --server "+address+" "+tls, exit.Done)
 		for _, line := range []string{"node list", "node list --tls.insecure_skip_verify=false"} {
-			wantParts(t, runLine(t, "", line, ExitFailed).stderr, "handshake")
+			wantParts(t, runLine(t, "", line, exit.Failed).stderr, "handshake")
 		}
 	}
 }
@@ -72,21 +73,21 @@ func TestContextsKeepTLS(t *testing.T) {
 func TestContextsFile(t *testing.T) {
 	path := filepath.Join(isolate(t), "new", "contexts.yaml")
 	t.Setenv(contextsVariable, path)
-	runLine(t, "", "context add a --server a:1", ExitDone)
+	runLine(t, "", "context add a --server a:1", exit.Done)
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("others can read the file: %v, %v", info, err)
 	}
 	for _, arguments := range []string{"b", "b --server b", "b/c --server b:1", "b --server b:1 -b x", "b --server b:1 --tls.key_file k"} {
-		runLine(t, "", "context add "+arguments, ExitUsage)
+		runLine(t, "", "context add "+arguments, exit.Usage)
 	}
 	for _, line := range []string{"context use b", "context remove b", "node list --context b"} {
-		checkErrorLine(t, runLine(t, "", line, ExitFailed).stderr, `context "b" is not known`)
+		checkErrorLine(t, runLine(t, "", line, exit.Failed).stderr, `context "b" is not known`)
 	}
 	writeFile(t, path, "current_context: a\ncontexts: {a: {server: 'a:1', tsl: {}}}")
 	for _, line := range []string{"node list", "context add b --server b:1"} {
-		checkErrorLine(t, runLine(t, "", line, ExitFailed).stderr, path, "tsl")
+		checkErrorLine(t, runLine(t, "", line, exit.Failed).stderr, path, "tsl")
 	}
-	runLine(t, "", "node list --server "+serve(t, &stub{}), ExitDone)
+	runLine(t, "", "node list --server "+serve(t, &stub{}), exit.Done)
 }
 
 func TestPathsInAContextBeginAtItsFile(t *testing.T) {
@@ -95,7 +96,7 @@ func TestPathsInAContextBeginAtItsFile(t *testing.T) {
 	t.Setenv(contextsVariable, path)
 	writeFile(t, path, "contexts: {a: {server: '"+serve(t, s)+"', token_file: token}}")
 	writeFile(t, filepath.Join(folder, "token"), "t0ken")
-	if runLine(t, "", "node list --context a", ExitDone); s.calls() != 1 || s.lastAuthorization() != "Bearer t0ken" {
+	if runLine(t, "", "node list --context a", exit.Done); s.calls() != 1 || s.lastAuthorization() != "Bearer t0ken" {
 		t.Error("the token was not sent")
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/userfile"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
@@ -66,7 +68,7 @@ func changeContexts(ctx context.Context, change func(*contextsFile) error) (chan
 	if contextsPath() == "" {
 		return false, errors.New("there is no place for contexts: set HOME or " + contextsVariable)
 	}
-	unlock, err := lockFolderOf(ctx, contextsPath())
+	unlock, err := userfile.LockFolderOf(ctx, contextsPath())
 	if err != nil {
 		return false, err
 	}
@@ -86,7 +88,7 @@ func changeContexts(ctx context.Context, change func(*contextsFile) error) (chan
 	if err := encode(&text, formatYAML, file); err != nil {
 		return false, fmt.Errorf("encode contexts: %w", err)
 	}
-	if err := writePrivate(file.path, text.Bytes()); err != nil {
+	if err := userfile.WritePrivate(file.path, text.Bytes()); err != nil {
 		return false, fmt.Errorf("write contexts: %w", err)
 	}
 	return true, nil
@@ -121,7 +123,9 @@ func (s savedContext) hasServers(servers string) bool {
 	return !slices.ContainsFunc(splitServers(servers), func(server string) bool { return !slices.Contains(own, server) })
 }
 
-func splitServers(text string) []string { return mapSlice(strings.Split(text, ","), strings.TrimSpace) }
+func splitServers(text string) []string {
+	return xslices.Map(strings.Split(text, ","), strings.TrimSpace)
+}
 
 // applyContext fills in the connection settings from a saved context. A context that is named
 // explicitly is overridden only by flags. The current context is also overridden by the environment,

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 )
 
 // devFallback has the addresses of the local dev cluster that a command uses when no server is set. It
@@ -56,7 +57,7 @@ func (c *Client) Endpoints(command *cobra.Command) ([]endpoint, error) {
 		fmt.Fprint(command.ErrOrStderr(), c.dev.notice)
 		c.dev.notice = ""
 	}
-	return mapSlice(c.dev.servers, func(address string) endpoint {
+	return xslices.Map(c.dev.servers, func(address string) endpoint {
 		replica := endpoints[0]
 		replica.Address, replica.Authorization = address, "" // The user's credentials are meant for another control plane, not the dev cluster.
 		return replica

@@ -10,6 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -92,13 +95,13 @@ func (d *nodeDrain) print(command *cobra.Command, info *slimcppb.NodeInfo) error
 		return errors.New("node " + id + " was undrained or evicted meanwhile")
 	case drain.GetMoving() > 0:
 		problem = countText(int(drain.GetMoving()), "link") + " not moved yet; the drain goes on"
-		lines = append(lines, filterSlice([]string{drain.GetWaitsFor(), info.GetProblem()}, func(line string) bool { return line != "" })...)
+		lines = append(lines, xslices.Filter([]string{drain.GetWaitsFor(), info.GetProblem()}, func(line string) bool { return line != "" })...)
 	case drain.GetStaying() > 0:
 		problem = countText(int(drain.GetStaying()), "link") + " must stay"
 	default:
 		return d.printer.Verdict(command, true, "Node "+id+" is drained: no link is left", append(lines, remainingNamesNote(info)...), withChanged(d.client, info), id)
 	}
-	return cmp.Or(d.printer.Verdict(command, false, "Node "+id+" is still a gateway", lines, withChanged(d.client, info), id), notConverged(problem))
+	return cmp.Or(d.printer.Verdict(command, false, "Node "+id+" is still a gateway", lines, withChanged(d.client, info), id), exit.NotConvergedError(problem))
 }
 
 // printBypass prints the result of draining a hub that keeps its links while routes lead around it.
@@ -113,8 +116,8 @@ func (d *nodeDrain) printBypass(command *cobra.Command, info *slimcppb.NodeInfo)
 	default:
 		return d.printer.Verdict(command, true, "Node "+id+" is drained: routes lead around it", remainingNamesNote(info), withChanged(d.client, info), id)
 	}
-	lines := filterSlice([]string{drain.GetWaitsFor(), drain.GetHarm()}, func(line string) bool { return line != "" })
-	return cmp.Or(d.printer.Verdict(command, false, "Node "+id+" cannot stop yet", lines, withChanged(d.client, info), id), notConverged(problem))
+	lines := xslices.Filter([]string{drain.GetWaitsFor(), drain.GetHarm()}, func(line string) bool { return line != "" })
+	return cmp.Or(d.printer.Verdict(command, false, "Node "+id+" cannot stop yet", lines, withChanged(d.client, info), id), exit.NotConvergedError(problem))
 }
 
 func remainingNamesNote(info *slimcppb.NodeInfo) []string {
@@ -150,7 +153,7 @@ func forgetGroupCommand(c *Client, printer *Printer) *cobra.Command {
 		Short: "Drop the records of a group that will not return",
 		Long: "Drop the records of a group that will not return: its nodes, and its links in a topology that commands manage. " +
 			"No node of it may be connected. Its secret stays; \"group remove\" drops that.",
-		Args: namedArgs("NAME"), ValidArgsFunction: completeArgs(groupNames(c)),
+		Args: cmdline.NamedArgs("NAME"), ValidArgsFunction: completeArgs(groupNames(c)),
 		RunE: func(command *cobra.Command, args []string) error {
 			answer, err := c.Submit(command, "forget group", &slimcppb.ForgetGroupRequest{Group: args[0]}, API.ForgetGroup)
 			if err != nil {

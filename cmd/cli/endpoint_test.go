@@ -19,8 +19,8 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
-	"pgregory.net/rapid"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
@@ -166,7 +166,7 @@ func TestSlimCPVariables(t *testing.T) {
 	t.Setenv("SLIM_CP_BASIC_AUTH_CREDS", "ann:secret")
 	t.Setenv("SLIMCTL_COMMON_OPTS_SERVER", "127.0.0.1:1")
 	writeFile(t, "config.yaml", "endpoint: 127.0.0.1:1\nnorthbound: [")
-	if got := run(t, Options{}, "node", "list"); got.code != ExitDone {
+	if got := run(t, Options{}, "node", "list"); got.code != exit.Done {
 		t.Fatalf("exit code %d: %s", got.code, got.stderr)
 	}
 	if got, want := server.lastAuthorization(), "Basic YW5uOnNlY3JldA=="; got != want {
@@ -233,7 +233,7 @@ func TestAuthorization(t *testing.T) {
 			}
 			server := &stub{}
 			arguments := append(strings.Fields("c n ls "+c.line), "--server", serve(t, server))
-			if got := run(t, Options{Dialect: Slimctl}, arguments...); got.code != ExitDone {
+			if got := run(t, Options{Dialect: Slimctl}, arguments...); got.code != exit.Done {
 				t.Fatalf("exit code %d: %s", got.code, got.stderr)
 			}
 			if got := server.lastAuthorization(); got != c.want {
@@ -271,7 +271,7 @@ func TestBadClientFiles(t *testing.T) {
 			isolate(t)
 			writeFile(t, "config.yaml", c.file)
 			got := run(t, Options{Dialect: Slimctl}, "c", "n", "ls")
-			if got.code == ExitDone || got.stdout != "" {
+			if got.code == exit.Done || got.stdout != "" {
 				t.Errorf("exit code %d, stdout %q", got.code, got.stdout)
 			}
 			checkErrorLine(t, got.stderr, c.want...)
@@ -294,31 +294,6 @@ func TestTimeouts(t *testing.T) {
 		got, err := resolveLine(t, c.line)
 		if err != nil || got.timeout != c.want {
 			t.Errorf("file %q, line %q: timeout %v, error %v; want %v", c.file, c.line, got.timeout, err, c.want)
-		}
-	}
-}
-
-// TestDurations: whatever Go writes without a fraction means the same to us.
-func TestDurations(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		want := time.Duration(rapid.Int64Range(0, 1<<40).Draw(t, "ms")) * time.Millisecond
-		whole, rest := want.Truncate(time.Second), want%time.Second
-		text := whole.String() + " " + rest.String()
-		got, err := parseDuration(text)
-		if err != nil || got != want {
-			t.Fatalf("parseDuration(%q) = %v, %v; want %v", text, got, err, want)
-		}
-	})
-	for text, want := range map[string]time.Duration{
-		"2w": 14 * 24 * time.Hour, "1y": 31_556_926 * time.Second, "7us 3ns": 7003, " 1 m\t30 s": 90 * time.Second,
-	} {
-		if got, err := parseDuration(text); err != nil || got != want {
-			t.Errorf("parseDuration(%q) = %v, %v; want %v", text, got, err, want)
-		}
-	}
-	for _, text := range []string{"", " ", "5", "1.5s", "-1s", "s", "1x", "1s5", "400y", "99999999999999999999s", "9223372036s1000ms"} {
-		if got, err := parseDuration(text); err == nil {
-			t.Errorf("parseDuration(%q) = %v, want an error", text, got)
 		}
 	}
 }
@@ -420,10 +395,10 @@ func TestTLS(t *testing.T) {
 		{name: "file, newer keys", file: "endpoint: " + address + "\ntls: {ca_source: {type: file, path: " + trusted.file + "}, source: {type: file, cert: " + certificate + ", key: " + key + "}}"},
 		{name: "file, inline", file: "endpoint: " + address + "\ntls:\n  ca_source:\n    type: pem\n    data: " + inline(trusted.file) + "\n  include_system_ca_certs_pool: false\n  source:\n    type: pem\n    cert: " + inline(certificate) + "\n    key: " + inline(key)},
 		{name: "flags over the file", file: "endpoint: " + address + "\ntls: {ca_source: {type: file, path: missing}, source: {type: file, cert: missing, key: missing}}", line: "--tls.ca_file " + trusted.file + " " + pairFlags},
-		{name: "plain text", line: "--server " + address, want: ExitFailed},
-		{name: "unknown authority", line: "--server " + address + " " + pairFlags, want: ExitFailed},
-		{name: "another authority", line: "--server " + address + " --tls.ca_file " + newAuthority(t).file + " " + pairFlags, want: ExitFailed},
-		{name: "no client certificate", line: "--server " + address + " --tls.ca_file " + trusted.file, want: ExitFailed},
+		{name: "plain text", line: "--server " + address, want: exit.Failed},
+		{name: "unknown authority", line: "--server " + address + " " + pairFlags, want: exit.Failed},
+		{name: "another authority", line: "--server " + address + " --tls.ca_file " + newAuthority(t).file + " " + pairFlags, want: exit.Failed},
+		{name: "no client certificate", line: "--server " + address + " --tls.ca_file " + trusted.file, want: exit.Failed},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

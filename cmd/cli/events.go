@@ -9,6 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -49,12 +52,12 @@ func eventsCommand(c *Client, printer *Printer) *cobra.Command {
 	flags.StringVar(&request.Name, "name", "", "only those of names with this `prefix`")
 	flags.StringVar(&request.State, "state", "", "only those with this `state`, such as FAILED")
 	flags.Uint32Var(&request.Limit, "limit", 0, fmt.Sprintf("the newest so many, 0 for as many as fit into 2 MiB; without --since the default is %d", defaultEvents))
-	completeFlag(command, "since", cobra.FixedCompletions([]string{"10m", "1h", "1d"}, cobra.ShellCompDirectiveNoFileComp))
-	completeFlag(command, "kind", cobra.FixedCompletions(eventKinds(), cobra.ShellCompDirectiveNoFileComp))
-	completeFlag(command, "state", cobra.FixedCompletions(eventStates(), cobra.ShellCompDirectiveNoFileComp))
-	completeFlag(command, groupFlag, completeWith(groupNames(c)))
-	completeFlag(command, "node", completeWith(nodeNames(c)))
-	completeFlag(command, "name", completeWith(serviceNames(c)))
+	cmdline.CompleteFlag(command, "since", cobra.FixedCompletions([]string{"10m", "1h", "1d"}, cobra.ShellCompDirectiveNoFileComp))
+	cmdline.CompleteFlag(command, "kind", cobra.FixedCompletions(eventKinds(), cobra.ShellCompDirectiveNoFileComp))
+	cmdline.CompleteFlag(command, "state", cobra.FixedCompletions(eventStates(), cobra.ShellCompDirectiveNoFileComp))
+	cmdline.CompleteFlag(command, groupFlag, completeWith(groupNames(c)))
+	cmdline.CompleteFlag(command, "node", completeWith(nodeNames(c)))
+	cmdline.CompleteFlag(command, "name", completeWith(serviceNames(c)))
 	l.addSortFlag(command, eventListing())
 	addStaleFlag(command)
 	return command
@@ -63,11 +66,11 @@ func eventsCommand(c *Client, printer *Printer) *cobra.Command {
 // parseEventFilters parses --since and --kind into the request, and validates --state.
 func parseEventFilters(request *slimcppb.ListEventsRequest, since string, kinds []string) error {
 	if state := request.GetState(); state != "" && !slices.Contains(eventStates(), strings.ToUpper(state)) {
-		return usageErrorf("--state %q: accepted are %s", state, strings.Join(eventStates(), ", "))
+		return exit.UsageErrorf("--state %q: accepted are %s", state, strings.Join(eventStates(), ", "))
 	}
-	for _, kind := range slices.Compact(slices.Sorted(slices.Values(mapSlice(kinds, strings.ToLower)))) {
+	for _, kind := range slices.Compact(slices.Sorted(slices.Values(xslices.Map(kinds, strings.ToLower)))) {
 		if !slices.Contains(eventKinds(), kind) {
-			return usageErrorf("--kind %q: accepted are %s", kind, strings.Join(eventKinds(), ", "))
+			return exit.UsageErrorf("--kind %q: accepted are %s", kind, strings.Join(eventKinds(), ", "))
 		}
 		request.Kinds = append(request.Kinds, slimcppb.EventKind(slimcppb.EventKind_value["EVENT_KIND_"+strings.ToUpper(kind)]))
 	}
@@ -75,11 +78,11 @@ func parseEventFilters(request *slimcppb.ListEventsRequest, since string, kinds 
 		return nil
 	}
 	at, err := time.Parse(time.RFC3339, since)
-	if age, ageErr := parseDuration(since); ageErr == nil {
+	if age, ageErr := cmdline.ParseDuration(since); ageErr == nil {
 		at, err = time.Now().Add(-age), nil
 	}
 	if err != nil {
-		return usageErrorf("--since %q: accepted are an age such as 10m or 1h30m, and a time such as 2026-01-02T15:04:05Z", since)
+		return exit.UsageErrorf("--since %q: accepted are an age such as 10m or 1h30m, and a time such as 2026-01-02T15:04:05Z", since)
 	}
 	request.SinceUnixNanos = max(0, int64(at.Sub(time.Unix(0, 0)))) // Sub saturates, whereas UnixNano would overflow.
 	return nil

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -18,7 +20,7 @@ func (d *duration) Type() string   { return "duration" }
 
 // Set implements pflag.Value.
 func (d *duration) Set(text string) error {
-	length, err := parseDuration(text)
+	length, err := cmdline.ParseDuration(text)
 	*d = duration(length)
 	return err
 }
@@ -40,7 +42,7 @@ func evictionCommands(c *Client, printer *Printer, title, argument string, known
 	evict.Flags().BoolVar(&force, "force", false, "also if the cluster does not know the "+word+", or a restart would forget the eviction")
 	evicted := func(command *cobra.Command, _ string) []string {
 		evictions, _ := fetchEvictions(c, command)
-		return mapSlice(filterSlice(evictions, func(e *slimcppb.Eviction) bool { return (e.GetNodeId() == "") == (word == "group") }), evicteeName)
+		return xslices.Map(xslices.Filter(evictions, func(e *slimcppb.Eviction) bool { return (e.GetNodeId() == "") == (word == "group") }), evicteeName)
 	}
 	allow := verbCommand("allow "+argument, "Let an evicted "+word+" register again", func(command *cobra.Command, args []string) error {
 		group, id := whom(args[0])

@@ -10,19 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/internal/files/input"
-)
-
-// The exit codes that all commands share. A command with further codes returns errors that have a
-// method ExitCode() int.
-const (
-	ExitDone   = 0
-	ExitFailed = 1
-	ExitUsage  = 2
-	// ExitUnknownOutcome means that a change may or may not have been made, or is not complete.
-	ExitUnknownOutcome = 3
-	// ExitNotConverged means that the fleet has not reached the wanted state in time.
-	ExitNotConverged = 4
 )
 
 // Execute runs the command that the arguments name and returns the program's exit code. An error is
@@ -37,12 +27,12 @@ func Execute(ctx context.Context, root *cobra.Command) int {
 
 	command, err := root.ExecuteContextC(input.WithStdin(ctx, root.InOrStdin()))
 	if err == nil {
-		return ExitDone
+		return exit.Done
 	}
 	if !started {
 		// cobra's own errors (unknown command or flag, wrong arguments) have no distinct type, but all
 		// occur before the command runs.
-		err = &exitError{ExitUsage, err}
+		err = exit.WithCode(exit.Usage, err)
 	}
 	err = withStaleHint(command, err)
 	if warned := interface{ Warnings() []string }(nil); errors.As(err, &warned) { // An error may carry warnings in addition to its cause.
@@ -55,20 +45,7 @@ func Execute(ctx context.Context, root *cobra.Command) int {
 	for _, line := range lines {
 		fmt.Fprintln(root.ErrOrStderr(), "Error: "+oneLine(line))
 	}
-	return ExitCode(err)
-}
-
-// ExitCode returns the exit code for an error: ExitDone for nil, the result of the error's ExitCode
-// method if it has one, and otherwise ExitFailed.
-func ExitCode(err error) int {
-	if err == nil {
-		return ExitDone
-	}
-	var coded interface{ ExitCode() int }
-	if errors.As(err, &coded) {
-		return coded.ExitCode()
-	}
-	return ExitFailed
+	return exit.Code(err)
 }
 
 // prepareCommands wraps every command of the tree so that it sets *started when it begins to run. It
@@ -117,7 +94,7 @@ func rejectEmptyFlags(command *cobra.Command) error {
 	if len(empty) == 0 {
 		return nil
 	}
-	return usageErrorf("%s: the value is empty", strings.Join(empty, ", "))
+	return exit.UsageErrorf("%s: the value is empty", strings.Join(empty, ", "))
 }
 
 func requireSubcommand(command *cobra.Command, args []string) error {
@@ -127,11 +104,11 @@ func requireSubcommand(command *cobra.Command, args []string) error {
 			return below.Help()
 		}
 	}
-	accepted := strings.Join(mapSlice(command.Commands(), (*cobra.Command).Name), ", ")
+	accepted := strings.Join(xslices.Map(command.Commands(), (*cobra.Command).Name), ", ")
 	if len(args) > 0 {
 		return unknownCommandError(command, args[0], "accepted: "+accepted)
 	}
-	return usageErrorf("%q needs one of the commands: %s", command.CommandPath(), accepted)
+	return exit.UsageErrorf("%q needs one of the commands: %s", command.CommandPath(), accepted)
 }
 
 // rejectUnknownSubcommand checks the arguments of a command that is runnable and also has subcommands.
@@ -147,25 +124,7 @@ func rejectUnknownSubcommand(command *cobra.Command, args []string) error {
 func unknownCommandError(command *cobra.Command, word, hint string) error {
 	command.SuggestionsMinimumDistance = 2
 	if similar := command.SuggestionsFor(word); len(similar) > 0 {
-		hint = "did you mean " + strings.Join(mapSlice(similar, strconv.Quote), " or ") + "? (" + hint + ")"
+		hint = "did you mean " + strings.Join(xslices.Map(similar, strconv.Quote), " or ") + "? (" + hint + ")"
 	}
-	return usageErrorf("unknown command %q for %q; %s", word, command.CommandPath(), hint)
+	return exit.UsageErrorf("unknown command %q for %q; %s", word, command.CommandPath(), hint)
 }
-
-// exitError is an error with an exit code other than ExitFailed.
-type exitError struct {
-	code  int
-	cause error
-}
-
-func (e *exitError) Error() string { return e.cause.Error() }
-func (e *exitError) Unwrap() error { return e.cause }
-func (e *exitError) ExitCode() int { return e.code }
-
-// usageErrorf returns an error with ExitUsage: the command was called wrongly, and nothing was attempted.
-func usageErrorf(text string, args ...any) error {
-	return &exitError{ExitUsage, fmt.Errorf(text, args...)}
-}
-
-// notConverged returns an error with ExitNotConverged, for a command that got an answer but not the wanted one.
-func notConverged(text string) error { return &exitError{ExitNotConverged, errors.New(text)} }

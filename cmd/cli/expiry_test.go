@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	issuer "github.com/slim-cp/slim-cp/test/rig/authority"
 	"github.com/slim-cp/slim-cp/test/rig/process"
@@ -46,7 +47,7 @@ func TestStatusWarnsOfTheCallersCertificates(t *testing.T) {
 	server, flagsFor := askingForCertificates(t)
 	for _, line := range []string{"status --wait", "status -o json", "cluster status --wait", "cluster status -o json"} {
 		for left, warns := range map[time.Duration]bool{31 * day: false, 29 * day: true} {
-			if got := runLine(t, server, line+flagsFor(left), ExitDone).stdout; strings.Contains(got, "your client certificate") != warns {
+			if got := runLine(t, server, line+flagsFor(left), exit.Done).stdout; strings.Contains(got, "your client certificate") != warns {
 				t.Errorf("%s, %v before the end:\n%s", line, left, got)
 			}
 		}
@@ -60,7 +61,7 @@ func TestCallerIsToldWhyItsCertificateIsRefused(t *testing.T) {
 	for left, want := range map[time.Duration]string{-time.Hour: `your client certificate "CN=ada" expired on `, 9000 * time.Hour: "not valid before"} {
 		flags := flagsFor(left)
 		for range 10 {
-			wantParts(t, runLine(t, server, "node list"+flags, ExitFailed).stderr, want)
+			wantParts(t, runLine(t, server, "node list"+flags, exit.Failed).stderr, want)
 		}
 	}
 }
@@ -73,13 +74,13 @@ func TestEndedCertificateIsNamedWhileNoReplicaAnswers(t *testing.T) {
 	defer silent.Close()
 	for _, servers := range []string{closed, closed + "," + closed + "," + closed, silent.Addr().String()} {
 		for left, times := range map[time.Duration]int{-time.Hour: 1, time.Hour: 0} {
-			got := runLine(t, servers, "status --timeout 200ms"+flagsFor(left), ExitFailed).stderr
+			got := runLine(t, servers, "status --timeout 200ms"+flagsFor(left), exit.Failed).stderr
 			if strings.Count(got, `your client certificate "CN=ada" expired on `) != times {
 				t.Errorf("%v before the end: %s", left, got)
 			}
 		}
 	}
-	wantParts(t, runLine(t, closed, "console --admin "+closed+flagsFor(-time.Hour), ExitFailed).stderr, `"CN=ada" expired on `)
+	wantParts(t, runLine(t, closed, "console --admin "+closed+flagsFor(-time.Hour), exit.Failed).stderr, `"CN=ada" expired on `)
 }
 
 // convergedServer is a clusterServer whose fleet is as the test says.
@@ -110,7 +111,7 @@ func TestStatusShowsTheNotesOfAllReplicas(t *testing.T) {
 		"a summary": {Converged: true, Causes: own, Summary: &slimcppb.Summary{MessagesAtRisk: true, Causes: own}},
 	} {
 		s.fleet = fleet
-		got := runLine(t, server, "status --strict=false", ExitDone).stdout
+		got := runLine(t, server, "status --strict=false", exit.Done).stdout
 		if strings.Count(got, "warning: cp-1: its own note") != 1 || strings.Count(got, "warning: cp-3: a restart would fail") != 1 {
 			t.Errorf("an answer with %s gives:\n%s", name, got)
 		}
@@ -122,7 +123,7 @@ func TestWaitingReplicaIsNotToldToInit(t *testing.T) {
 	server := serve(t, &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) {
 		return &slimcppb.ClusterStatusResponse{ReplicaId: "cp-1-1", Waiting: new("cp-3:50053 does not answer"), Notes: []string{"a note"}}, nil
 	}})
-	got := runLine(t, server, "cluster status", ExitDone).stdout
+	got := runLine(t, server, "cluster status", exit.Done).stdout
 	if wantParts(t, got, "cp-3:50053 does not answer", "a note"); strings.Contains(got, "init") {
 		t.Error(got)
 	}

@@ -5,6 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -29,7 +31,7 @@ func explainCommand(c *Client, printer *Printer) *cobra.Command {
 			"NAME has three parts, such as acme/shop/cart, and stands for all instances of that service. " +
 			"To ask about one instance, add its id as a fourth part, as \"name list -o wide\" prints it. " +
 			"GROUP may also be a node, such as berlin/node-1.",
-		Args: namedArgs("NAME GROUP"),
+		Args: cmdline.NamedArgs("NAME GROUP"),
 		RunE: func(command *cobra.Command, args []string) error {
 			subject := "Route to " + args[0] + " from group " + args[1]
 			if strings.Contains(args[1], "/") {
@@ -39,7 +41,7 @@ func explainCommand(c *Client, printer *Printer) *cobra.Command {
 		},
 	}
 	route.Flags().StringVar(&caller, "caller", "", "the `name` of the application in GROUP that calls; the return path to it is checked too")
-	completeFlag(route, "caller", completeWith(serviceNames(c)))
+	cmdline.CompleteFlag(route, "caller", completeWith(serviceNames(c)))
 	route.ValidArgsFunction = completeArgs(serviceNames(c), groupNames(c))
 	for _, command := range []*cobra.Command{link, route} {
 		addStaleFlag(command)
@@ -77,7 +79,7 @@ func (e *explainer) run[Request any](
 		verdict = " does not exist"
 	}
 	if err == nil && !answer.GetWorks() {
-		return notConverged(subject + verdict)
+		return exit.NotConvergedError(subject + verdict)
 	}
 	return err
 }

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/tap"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	testca "github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
@@ -41,13 +42,13 @@ func TestEveryFileArgumentMayBeStandardInput(t *testing.T) {
 		"snapshot restore -" + server:       string(savedState(t)),
 		"node list --token-file -" + server: "token",
 	} {
-		wantOutcome(t, runWith(t, given, Options{}, strings.Fields(line)...), ExitDone)
+		wantOutcome(t, runWith(t, given, Options{}, strings.Fields(line)...), exit.Done)
 	}
 	if string(s.snapshot) != string(savedState(t)) {
 		t.Error("the snapshot did not arrive")
 	}
-	wantOutcome(t, runWith(t, "token", Options{}, strings.Fields("group add a --secret-file - --token-file -"+server)...), ExitFailed, "cannot be a token too")
-	wantOutcome(t, run(t, Options{}, strings.Fields("context add a --token-file -"+server)...), ExitUsage, "standard input")
+	wantOutcome(t, runWith(t, "token", Options{}, strings.Fields("group add a --secret-file - --token-file -"+server)...), exit.Failed, "cannot be a token too")
+	wantOutcome(t, run(t, Options{}, strings.Fields("context add a --token-file -"+server)...), exit.Usage, "standard input")
 }
 
 func TestWaitForAPipeEndsAtTheTimeout(t *testing.T) {
@@ -58,7 +59,7 @@ func TestWaitForAPipeEndsAtTheTimeout(t *testing.T) {
 		if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		wantOutcome(t, run(t, Options{}, strings.Fields(line+" "+pipe+" --timeout 10ms --server "+server)...), ExitFailed, pipe, "has not closed it")
+		wantOutcome(t, run(t, Options{}, strings.Fields(line+" "+pipe+" --timeout 10ms --server "+server)...), exit.Failed, pipe, "has not closed it")
 		writeFile(t, pipe, "") // This ends the reader that was left behind.
 	}
 }
@@ -68,31 +69,31 @@ func TestClientFilesAsPeopleSaveThem(t *testing.T) {
 	s := &stub{}
 	server := serve(t, s)
 	writeFile(t, "token", "\xff\xfet\x00o\x00k\x00\r\x00\n\x00")
-	runLine(t, server, "node list --token-file token", ExitDone)
+	runLine(t, server, "node list --token-file token", exit.Done)
 	if got := s.lastAuthorization(); got != "Bearer tok" {
 		t.Errorf("%q", got)
 	}
 	writeFile(t, "secret", "\ufeffplain\r\n")
-	runLine(t, server, "group add a --secret-file secret", ExitDone)
+	runLine(t, server, "group add a --secret-file secret", exit.Done)
 	if got := s.lastRequest().(interface{ GetSecret() string }).GetSecret(); got != "plain" {
 		t.Errorf("%q", got)
 	}
 	writeFile(t, "secret", "plain \n")
-	wantParts(t, runLine(t, server, "group add a --secret-file secret", ExitDone).stderr, "white space")
+	wantParts(t, runLine(t, server, "group add a --secret-file secret", exit.Done).stderr, "white space")
 	writeFile(t, "token", "\n")
-	wantParts(t, runLine(t, server, "node list --token-file token", ExitDone).stderr, "token is empty")
+	wantParts(t, runLine(t, server, "node list --token-file token", exit.Done).stderr, "token is empty")
 	writeFile(t, "token", "“tok”")
-	wantParts(t, runLine(t, server, "node list --token-file token", ExitFailed).stderr, "U+201C")
+	wantParts(t, runLine(t, server, "node list --token-file token", exit.Failed).stderr, "U+201C")
 
 	writeFile(t, "config.yaml", "---\n---\nauth: {type: basic, username: a, password: “b”}\n---\n")
-	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), ExitDone, "config.yaml: line 3: auth.password: curly quotes")
+	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), exit.Done, "config.yaml: line 3: auth.password: curly quotes")
 
 	if err := os.Truncate("config.yaml", 32<<20); err != nil {
 		t.Fatal(err)
 	}
-	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), ExitFailed, "larger than 1 MiB")
-	wantParts(t, runLine(t, server, "node list --token-file config.yaml", ExitFailed).stderr, "larger than 64 KiB")
-	wantParts(t, runLine(t, server, "node list --tls.ca_file config.yaml", ExitFailed).stderr, "larger than 16 MiB")
+	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), exit.Failed, "larger than 1 MiB")
+	wantParts(t, runLine(t, server, "node list --token-file config.yaml", exit.Failed).stderr, "larger than 64 KiB")
+	wantParts(t, runLine(t, server, "node list --tls.ca_file config.yaml", exit.Failed).stderr, "larger than 16 MiB")
 }
 
 func TestSecondDocumentIsNotLost(t *testing.T) {
@@ -100,8 +101,8 @@ func TestSecondDocumentIsNotLost(t *testing.T) {
 	const two = "contexts: {a: {server: 'a:1'}}\n---\ncontexts: {b: {server: 'b:1'}}\n"
 	writeFile(t, "two.yaml", two)
 	t.Setenv(contextsVariable, "two.yaml")
-	wantOutcome(t, run(t, Options{}, "context", "use", "a"), ExitFailed, "line 2: a second document")
-	if output, code := runConfig(t, "two.yaml", "set", "server", "c:1"); code != ExitFailed {
+	wantOutcome(t, run(t, Options{}, "context", "use", "a"), exit.Failed, "line 2: a second document")
+	if output, code := runConfig(t, "two.yaml", "set", "server", "c:1"); code != exit.Failed {
 		t.Errorf("%d: %s", code, output)
 	}
 	if content, _ := os.ReadFile("two.yaml"); string(content) != two {
@@ -129,10 +130,10 @@ func TestServerNameIsAFlag(t *testing.T) {
 	isolate(t)
 	address, ca, _ := servingAs(t, "cp.test")
 	line := "node list --tls.ca_file " + ca + " --tls.server_name "
-	wantParts(t, runLine(t, address, line+"other.test", ExitFailed).stderr, "valid for", "(--tls.server_name")
-	runLine(t, address, line+"cp.test", ExitDone)
-	wantOutcome(t, run(t, Options{}, "context", "add", "a", "--server", address, "--tls.server_name", "other.test", "--tls.ca_file", ca), ExitDone)
-	wantOutcome(t, run(t, Options{}, "node", "list", "--context", "a"), ExitFailed, "other.test")
+	wantParts(t, runLine(t, address, line+"other.test", exit.Failed).stderr, "valid for", "(--tls.server_name")
+	runLine(t, address, line+"cp.test", exit.Done)
+	wantOutcome(t, run(t, Options{}, "context", "add", "a", "--server", address, "--tls.server_name", "other.test", "--tls.ca_file", ca), exit.Done)
+	wantOutcome(t, run(t, Options{}, "node", "list", "--context", "a"), exit.Failed, "other.test")
 }
 
 func TestUpstreamsNameHeadersAndProxy(t *testing.T) {
@@ -161,7 +162,7 @@ func TestUpstreamsNameHeadersAndProxy(t *testing.T) {
 	}()
 	writeFile(t, "config.yaml", fmt.Sprintf("endpoint: https://127.0.0.9:1\nserver_name: cp.test\norigin: https://front.test\nheaders: {X-Tenant: ours}\n"+
 		"tls: {ca_file: %s}\nproxy: {url: 'http://%s', username: u, password: p, headers: {X-Via: yes}}", ca, proxy.Addr()))
-	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.code != ExitDone {
+	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.code != exit.Done {
 		t.Fatal(got.stderr)
 	}
 	if r := <-asked; r.Method != http.MethodConnect || r.Host != "127.0.0.9:1" || r.Header.Get("Proxy-Authorization") != "Basic dTpw" || r.Header.Get("X-Via") != "yes" {
@@ -174,9 +175,9 @@ func TestUpstreamsNameHeadersAndProxy(t *testing.T) {
 
 func TestUpstreamsHelpAndEndlessTimeout(t *testing.T) {
 	isolate(t)
-	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "controller", "help"), ExitDone, "Available Commands")
-	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "controller", "help", "route", "list"), ExitDone, "--origin-node-id")
-	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--timeout", "0s", "--server", serve(t, &stub{})), ExitDone)
+	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "controller", "help"), exit.Done, "Available Commands")
+	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "controller", "help", "route", "list"), exit.Done, "--origin-node-id")
+	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--timeout", "0s", "--server", serve(t, &stub{})), exit.Done)
 }
 
 func TestRestoreDryRunSendsNothing(t *testing.T) {
@@ -184,8 +185,8 @@ func TestRestoreDryRunSendsNothing(t *testing.T) {
 	s := &stub{snapshot: stateOf(t, "other", nil)}
 	server := serve(t, s)
 	writeFile(t, "saved", string(savedState(t)))
-	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run", ExitFailed).stderr, "another cluster", "--force")
-	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run --force", ExitDone).stdout, "Would replace", "Nothing was changed")
+	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run", exit.Failed).stderr, "another cluster", "--force")
+	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run --force", exit.Done).stdout, "Would replace", "Nothing was changed")
 	if slices.Contains(s.methods, "RestoreSnapshot") {
 		t.Errorf("the calls were %q", s.methods)
 	}
@@ -218,9 +219,9 @@ func TestConfigCheckFindsWhatServeWould(t *testing.T) {
 		{"admin: {endpoint: 'unix:///" + strings.Repeat("x", 120) + "'}", "admin.endpoint: the path of a socket"},
 	} {
 		writeFile(t, "x.yaml", test[0])
-		code := ExitFailed
+		code := exit.Failed
 		if test[1] == "" {
-			code = ExitDone
+			code = exit.Done
 		}
 		wantOutcome(t, run(t, Options{}, "config", "check", "x.yaml"), code, test[1])
 	}
@@ -236,9 +237,9 @@ func TestABlockThatCannotBeReadInAClientsBundleIsAWarning(t *testing.T) {
 	const damaged = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
 	const line = "node list --tls.ca_file bundle.pem --tls.server_name cp.test"
 	writeFile(t, "bundle.pem", damaged+string(good))
-	wantParts(t, runLine(t, address, line, ExitDone).stderr, "Warning: tls.ca_file", "bundle.pem")
+	wantParts(t, runLine(t, address, line, exit.Done).stderr, "Warning: tls.ca_file", "bundle.pem")
 	writeFile(t, "bundle.pem", damaged)
-	wantParts(t, runLine(t, address, line, ExitFailed).stderr, "bundle.pem")
+	wantParts(t, runLine(t, address, line, exit.Failed).stderr, "bundle.pem")
 }
 
 // The YAML library reports each pair of equal keys, which takes the square of their number.

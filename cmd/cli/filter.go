@@ -7,6 +7,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 )
 
 // filterFlags are the filters that routes and links share.
@@ -25,8 +28,8 @@ func (f *filterFlags) define(command *cobra.Command, c *Client, names filterName
 	flags.StringVarP(&f.origin, names.origin, names.originShorthand, "", "only those whose source is this node")
 	flags.StringVarP(&f.target, names.target, "t", "", "only those whose destination is this node")
 	flags.BoolVarP(&f.all, "all", "a", false, "show every status, not only applied")
-	completeFlag(command, names.origin, completeWith(nodeNames(c)))
-	completeFlag(command, names.target, completeWith(nodeNames(c)))
+	cmdline.CompleteFlag(command, names.origin, completeWith(nodeNames(c)))
+	cmdline.CompleteFlag(command, names.target, completeWith(nodeNames(c)))
 }
 
 // statusesText returns "all statuses" with --all, and otherwise "applied only", for the heading of a list.
@@ -50,7 +53,7 @@ func (f *filterFlags) check(command *cobra.Command, c *Client, action string) er
 // warnOfUnknown is like check, but only warns, since upstream's tool prints such a list like any other.
 func (f *filterFlags) warnOfUnknown(command *cobra.Command, c *Client, action string) error {
 	unknown, err := f.findUnknown(command, c, action)
-	warn(command, mapSlice(unknown, error.Error)...)
+	warn(command, xslices.Map(unknown, error.Error)...)
 	return err
 }
 
@@ -91,7 +94,7 @@ func (h hiddenCounts) shows(filter filterFlags, status string) bool {
 
 // String returns the counts, as in "1 failed, 2 pending".
 func (h hiddenCounts) String() string {
-	return strings.Join(mapSlice(slices.Sorted(maps.Keys(h)), func(status string) string {
+	return strings.Join(xslices.Map(slices.Sorted(maps.Keys(h)), func(status string) string {
 		return fmt.Sprintf("%d %s", h[status], strings.ToLower(status))
 	}), ", ")
 }

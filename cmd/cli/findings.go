@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -23,7 +24,7 @@ func (s findingStyle) lines(findings []*slimcppb.Finding) (lines []string) {
 	for i, finding := range findings {
 		lines = append(lines, s.headline(finding))
 		if s.showDetails {
-			lines = append(lines, mapSlice(finding.GetDetails(), func(detail string) string { return "  - " + detail })...)
+			lines = append(lines, xslices.Map(finding.GetDetails(), func(detail string) string { return "  - " + detail })...)
 		}
 		var next *slimcppb.Finding
 		if i+1 < len(findings) && !findings[i+1].GetRoutine() {

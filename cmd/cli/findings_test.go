@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -26,7 +27,7 @@ func (c *churning) Convergence(ctx context.Context, request *slimcppb.Convergenc
 
 func TestWaitEndsInABusyFleet(t *testing.T) {
 	isolate(t)
-	wantParts(t, runLine(t, serve(t, &churning{}), "status --wait", ExitDone).stdout, "names come and go")
+	wantParts(t, runLine(t, serve(t, &churning{}), "status --wait", exit.Done).stdout, "names come and go")
 }
 
 func TestWorstCauseComesFirst(t *testing.T) {

@@ -14,7 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
@@ -131,7 +132,7 @@ func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, program Program
 		}
 	}
 	if c.skipVerify, err = strconv.ParseBool(skipVerify); err != nil {
-		return usageErrorf("%s=%q: accepted are true and false", c.sources[skipVerifyFlag], skipVerify)
+		return exit.UsageErrorf("%s=%q: accepted are true and false", c.sources[skipVerifyFlag], skipVerify)
 	}
 	return nil
 }
@@ -180,7 +181,7 @@ func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, pro
 // fileReadContext returns the context.Context for reading files. It ends after the timeout, if one is
 // given, so that reading from a pipe cannot block forever.
 func (c *connectionFlags) fileReadContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	if limit, err := parseDuration(c.timeout); err == nil && limit > 0 {
+	if limit, err := cmdline.ParseDuration(c.timeout); err == nil && limit > 0 {
 		return context.WithTimeout(ctx, limit)
 	}
 	return context.WithCancel(ctx)
@@ -231,7 +232,7 @@ func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, f
 		server.isDefault = c.server == "" && !fromFile
 		var s dial.Scheme
 		if server.Address, s, err = dial.Parse(strings.TrimSpace(each)); err != nil {
-			return nil, usageErrorf("%s %q: %w", source, text, err)
+			return nil, exit.UsageErrorf("%s %q: %w", source, text, err)
 		}
 		if s == dial.SchemeTLS || s == dial.SchemeNone && byDefault {
 			if server.TLS, err = security.Config(ctx, &server.warnings); err != nil {
@@ -249,7 +250,7 @@ func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, f
 // overlayTLS returns the client file's TLS settings, overridden by the flags.
 func (c *connectionFlags) overlayTLS(security dial.TLSSettings) (dial.TLSSettings, error) {
 	if (c.certFile == "") != (c.keyFile == "") {
-		return security, usageErrorf("--%s and --%s: give both or none", certFileFlag, keyFileFlag)
+		return security, exit.UsageErrorf("--%s and --%s: give both or none", certFileFlag, keyFileFlag)
 	}
 	if c.skipVerify {
 		security.InsecureSkipVerify = true
@@ -265,12 +266,12 @@ func (c *connectionFlags) overlayTLS(security dial.TLSSettings) (dial.TLSSetting
 
 func (c *connectionFlags) resolveTimeout(file dial.ClientFile, program Program) (time.Duration, error) {
 	if c.timeout != "" {
-		limit, err := parseDuration(c.timeout)
+		limit, err := cmdline.ParseDuration(c.timeout)
 		if err == nil && limit == 0 && program.configVariable != "" {
 			return endlessTimeout, nil
 		}
 		if err != nil || limit <= 0 {
-			return 0, usageErrorf("%s %q: accepted are positive durations like 15s, 1m or 1m30s", c.sources[timeoutFlag], c.timeout)
+			return 0, exit.UsageErrorf("%s %q: accepted are positive durations like 15s, 1m or 1m30s", c.sources[timeoutFlag], c.timeout)
 		}
 		return limit, nil
 	}
@@ -284,11 +285,11 @@ func (c *connectionFlags) resolveTimeout(file dial.ClientFile, program Program) 
 // client file, else from the token that a login has saved.
 func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.ClientFile, program Program) (string, error) {
 	if c.basicAuth != "" && c.tokenFile != "" {
-		return "", usageErrorf("%s and %s: give one of them", c.sources[basicAuthFlag], c.sources[tokenFileFlag])
+		return "", exit.UsageErrorf("%s and %s: give one of them", c.sources[basicAuthFlag], c.sources[tokenFileFlag])
 	}
 	if c.tokenCommand != "" && c.tokenProgram != nil {
 		if c.basicAuth+c.tokenFile != "" {
-			return "", usageErrorf("%s and %s: give one of them", cmp.Or(c.sources[basicAuthFlag], c.sources[tokenFileFlag]), c.sources[tokenCommandFlag])
+			return "", exit.UsageErrorf("%s and %s: give one of them", cmp.Or(c.sources[basicAuthFlag], c.sources[tokenFileFlag]), c.sources[tokenCommandFlag])
 		}
 		header, err := c.tokenProgram.authorization(ctx, c.tokenCommand)
 		if err != nil {
@@ -303,7 +304,7 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.Cl
 		username, password, found := strings.Cut(c.basicAuth, ":")
 		if !found {
 			// The value may be a password, so the error does not show it.
-			return "", usageErrorf("%s: accepted is USERNAME:PASSWORD", c.sources[basicAuthFlag])
+			return "", exit.UsageErrorf("%s: accepted is USERNAME:PASSWORD", c.sources[basicAuthFlag])
 		}
 		return dial.BasicAuthHeader(username, password), nil
 	}
@@ -311,12 +312,4 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.Cl
 		return "", nil
 	}
 	return file.Authorization(ctx)
-}
-
-func parseDuration(text string) (time.Duration, error) {
-	length, ok := input.ParseDuration(text)
-	if !ok {
-		return 0, fmt.Errorf("duration %q: accepted are texts like 15s, 200ms or 1m30s", text)
-	}
-	return length, nil
 }

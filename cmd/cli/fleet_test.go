@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -78,8 +79,8 @@ func (s *fleetStub) ForgetGroup(ctx context.Context, request *slimcppb.ForgetGro
 func TestNodeShow(t *testing.T) {
 	isolate(t)
 	address := serve(t, &fleetStub{text: "x"})
-	wantParts(t, runLine(t, address, "node show a/1", ExitDone).stdout, "CONNECTED for ", "Links: 1\n  PENDING to group x", "y ago name x ANNOUNCED x\n")
-	wantParts(t, runLine(t, address, "node show a/1 -o wide", ExitDone).stdout,
+	wantParts(t, runLine(t, address, "node show a/1", exit.Done).stdout, "CONNECTED for ", "Links: 1\n  PENDING to group x", "y ago name x ANNOUNCED x\n")
+	wantParts(t, runLine(t, address, "node show a/1 -o wide", exit.Done).stdout,
 		"Node a/1\n", "CONNECTED since 2001-09-09T01:46:40Z (", "cp-2, from 10.0.0.1:9\n", "x, for other groups a:1, TLS\n",
 		"Links: 1\n  L PENDING to group x at b:1: x\n", "Names: 7\n  x\n  and 6 more\n", "2001-09-09T01:46:40Z name x ANNOUNCED x\n")
 }
@@ -92,14 +93,14 @@ func TestDrainWaitsOrSaysWhyNot(t *testing.T) {
 		code   int
 		want   string
 	}{
-		{&fleetStub{moving: 3}, "", ExitDone, "is drained: no link is left"},
-		{&fleetStub{moving: 1000}, "--detach", ExitDone, "is being drained"},
-		{&fleetStub{moving: 1000}, "--timeout 2s", ExitNotConverged, "still a gateway\n  a dial"},
-		{&fleetStub{moving: 2, text: "b", stays: "no peer"}, "", ExitNotConverged, "the link with group b stays: no peer"},
-		{&fleetStub{moving: 3, bypassed: true}, "", ExitDone, "is drained: routes lead around it\n  its applications still announce 7 name"},
-		{&fleetStub{moving: 1000, bypassed: true, text: "x is cut off"}, "--timeout 1s", ExitNotConverged, "cannot stop yet\n  x is cut off"},
-		{&fleetStub{bypassed: true, harm: "it would lose x"}, "", ExitNotConverged, "  it would lose x"},
-		{&fleetStub{stays: "no peer", harm: "it would separate x"}, "", ExitNotConverged, "still a gateway\n  it would separate x"},
+		{&fleetStub{moving: 3}, "", exit.Done, "is drained: no link is left"},
+		{&fleetStub{moving: 1000}, "--detach", exit.Done, "is being drained"},
+		{&fleetStub{moving: 1000}, "--timeout 2s", exit.NotConverged, "still a gateway\n  a dial"},
+		{&fleetStub{moving: 2, text: "b", stays: "no peer"}, "", exit.NotConverged, "the link with group b stays: no peer"},
+		{&fleetStub{moving: 3, bypassed: true}, "", exit.Done, "is drained: routes lead around it\n  its applications still announce 7 name"},
+		{&fleetStub{moving: 1000, bypassed: true, text: "x is cut off"}, "--timeout 1s", exit.NotConverged, "cannot stop yet\n  x is cut off"},
+		{&fleetStub{bypassed: true, harm: "it would lose x"}, "", exit.NotConverged, "  it would lose x"},
+		{&fleetStub{stays: "no peer", harm: "it would separate x"}, "", exit.NotConverged, "still a gateway\n  it would separate x"},
 	} {
 		wantParts(t, runLine(t, serve(t, c.server), "node drain a/1 "+c.flags, c.code).stdout, c.want)
 	}
@@ -117,18 +118,18 @@ func TestFleetFilters(t *testing.T) {
 		},
 		"events --since 200y --limit 3": &slimcppb.ListEventsRequest{Limit: 3},
 	} {
-		if runLine(t, address, line, ExitDone); !proto.Equal(server.lastRequest(), want) {
+		if runLine(t, address, line, exit.Done); !proto.Equal(server.lastRequest(), want) {
 			t.Errorf("%s asks %v", line, server.lastRequest())
 		}
 	}
-	runLine(t, address, "events --since 1h", ExitDone)
+	runLine(t, address, "events --since 1h", exit.Done)
 	if since := server.lastRequest().(*slimcppb.ListEventsRequest).GetSinceUnixNanos(); time.Since(time.Unix(0, since)).Truncate(time.Hour) != time.Hour {
 		t.Errorf("since %d", since)
 	}
 	for _, flag := range []string{"--since yesterday", "--kind route", "--state broken"} {
-		checkErrorLine(t, runLine(t, address, "events "+flag, ExitUsage).stderr, "accepted are")
+		checkErrorLine(t, runLine(t, address, "events "+flag, exit.Usage).stderr, "accepted are")
 	}
-	wantParts(t, runLine(t, address, "name list -o name", ExitDone).stdout, "a/b/first/1\na/b/x/2\n")
+	wantParts(t, runLine(t, address, "name list -o name", exit.Done).stdout, "a/b/first/1\na/b/x/2\n")
 }
 
 func TestFleetOutputStaysText(t *testing.T) {
@@ -168,11 +169,11 @@ func TestFleetCompletion(t *testing.T) {
 func TestStatusExpectsNodesAndGroups(t *testing.T) {
 	isolate(t)
 	address := serve(t, &stub{})
-	runLine(t, address, "status --wait --expect-nodes 3 --expect-groups alpha", ExitDone)
-	checkErrorLine(t, runLine(t, address, "status --expect-nodes 4 --expect-groups alpha,beta,alpah", ExitNotConverged).stderr,
+	runLine(t, address, "status --wait --expect-nodes 3 --expect-groups alpha", exit.Done)
+	checkErrorLine(t, runLine(t, address, "status --expect-nodes 4 --expect-groups alpha,beta,alpah", exit.NotConverged).stderr,
 		"group beta has no connected node, group alpah not found (did you mean alpha?), 3 of 4 expected nodes connected")
-	checkErrorLine(t, runLine(t, address, "status --expect-groups alpha,alpha-2,beta", ExitNotConverged).stderr, "group alpha-2 not found, group beta")
-	checkErrorLine(t, runLine(t, address, "status --wait --timeout 1s --expect-nodes 4", ExitNotConverged).stderr, "within 1s")
+	checkErrorLine(t, runLine(t, address, "status --expect-groups alpha,alpha-2,beta", exit.NotConverged).stderr, "group alpha-2 not found, group beta")
+	checkErrorLine(t, runLine(t, address, "status --wait --timeout 1s --expect-nodes 4", exit.NotConverged).stderr, "within 1s")
 }
 
 // staleOnly says yes only to stale questions.
@@ -190,12 +191,12 @@ func TestStatusAndExplainCanBeStale(t *testing.T) {
 	isolate(t)
 	address := serve(t, &staleOnly{})
 	for _, line := range []string{"status", "explain link a b"} {
-		runLine(t, address, line, ExitNotConverged)
-		runLine(t, address, line+" --stale", ExitDone)
+		runLine(t, address, line, exit.NotConverged)
+		runLine(t, address, line+" --stale", exit.Done)
 	}
 }
 
 func TestOlderReplicaIsNamed(t *testing.T) {
 	isolate(t)
-	checkErrorLine(t, runLine(t, serve(t, &stub{}), "node drain a/1", ExitFailed).stderr, "older than this command")
+	checkErrorLine(t, runLine(t, serve(t, &stub{}), "node drain a/1", exit.Failed).stderr, "older than this command")
 }

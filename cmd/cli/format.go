@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 )
 
 // outputFlag chooses the format.
@@ -49,7 +51,7 @@ func (f *format) isHumanReadable() bool { return *f == formatTable || *f == form
 // define gives a command and those below it the flag --output.
 func (f *format) define(command *cobra.Command, shorthand string) {
 	command.PersistentFlags().VarP(f, outputFlag, shorthand, "output format: table, wide, json, yaml, name or protojson")
-	completeFlag(command, outputFlag, cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
+	cmdline.CompleteFlag(command, outputFlag, cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
 }
 
 // formatOf returns the value of a command's --output flag, or formatTable if it has no such flag.

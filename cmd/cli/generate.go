@@ -10,6 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/userfile"
 )
 
 const defaultClusterDir = "slim-cluster"
@@ -40,10 +43,10 @@ func generateCommand() *cobra.Command {
 				return err
 			}
 			if command.Flags().Changed("hubs") && len(request.Hubs) == 0 {
-				return usageErrorf("--hubs is empty: name the groups that other sites dial, as in --hubs hub-a,hub-b")
+				return exit.UsageErrorf("--hubs is empty: name the groups that other sites dial, as in --hubs hub-a,hub-b")
 			}
 			if command.Flags().Changed("replicas") && request.Pods == 0 {
-				return usageErrorf("--replicas 0 would leave no replica")
+				return exit.UsageErrorf("--replicas 0 would leave no replica")
 			}
 			request.Hosts = hosts
 			if !command.Flags().Changed("dir") && clusterfiles.IsGenerated(".") {
@@ -68,7 +71,7 @@ func generateCommand() *cobra.Command {
 	flags.StringVar(&request.Placement.Namespace, "namespace", "", "in Kubernetes: the `namespace` of the replicas (default slim)")
 	flags.IntVar(&request.Pods, "replicas", 0, "in Kubernetes: the `number` of replicas (3 at first)")
 	for _, flag := range []string{"hubs", "address", "admin", "operator", "reader", "remove", "image", "namespace", "replicas"} {
-		completeFlag(command, flag, cobra.NoFileCompletions)
+		cmdline.CompleteFlag(command, flag, cobra.NoFileCompletions)
 	}
 	return command
 }
@@ -81,7 +84,7 @@ func refuseFlagsAsHosts(command *cobra.Command, hosts []string) error {
 		// cluster in Kubernetes refuses every host anyway, and "admin", since released versions accept
 		// that host.
 		if flag := command.Flags().Lookup(strings.ToLower(host)); flag != nil && flag.Name != "admin" && !slices.Contains(podFlags, flag.Name) {
-			return usageErrorf("host %q is named like a flag: write --%s, or %q if a machine has that name", host, flag.Name, host+".")
+			return exit.UsageErrorf("host %q is named like a flag: write --%s, or %q if a machine has that name", host, flag.Name, host+".")
 		}
 	}
 	return nil
@@ -90,20 +93,20 @@ func refuseFlagsAsHosts(command *cobra.Command, hosts []string) error {
 func generate(command *cobra.Command, dir string, request clusterfiles.Request) error {
 	switch err := request.Normalize(); {
 	case err != nil:
-		return usageErrorf("%w", err)
+		return exit.UsageErrorf("%w", err)
 	case dir == "":
-		return usageErrorf("--dir is empty")
+		return exit.UsageErrorf("--dir is empty")
 	case !clusterfiles.IsGenerated(dir) && (request.Renew || len(request.Remove) > 0):
-		return usageErrorf("%s has no generated files: name their directory with --dir", dir)
+		return exit.UsageErrorf("%s has no generated files: name their directory with --dir", dir)
 	case !clusterfiles.IsGenerated(dir) && len(request.Hosts) == 0 && !request.Kubernetes:
-		return usageErrorf("HOST is missing: %s HOST..., or --kubernetes, or --dir with generated files", command.CommandPath())
+		return exit.UsageErrorf("HOST is missing: %s HOST..., or --kubernetes, or --dir with generated files", command.CommandPath())
 	}
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return fmt.Errorf("--dir: %w", err)
 	}
 	if !request.DryRun || clusterfiles.IsGenerated(dir) { // The lock would make a missing directory.
-		unlock, err := lockFolderOf(command.Context(), filepath.Join(dir, clusterfiles.CAFile))
+		unlock, err := userfile.LockFolderOf(command.Context(), filepath.Join(dir, clusterfiles.CAFile))
 		if err != nil {
 			return err
 		}
@@ -111,10 +114,10 @@ func generate(command *cobra.Command, dir string, request clusterfiles.Request) 
 	}
 	result, err := clusterfiles.Generate(command.Context(), dir, request)
 	if errors.Is(err, clusterfiles.ErrNoReplicas) {
-		return usageErrorf("--remove would leave no replica")
+		return exit.UsageErrorf("--remove would leave no replica")
 	}
 	if errors.As(err, new(clusterfiles.FlagError)) {
-		return usageErrorf("%w", err)
+		return exit.UsageErrorf("%w", err)
 	}
 	if err != nil {
 		return err

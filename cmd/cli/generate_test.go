@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/must"
@@ -42,7 +44,7 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3\n  slim-cp cluster status --wait --expect-replicas 3\n\nTo invite a site:\n  slim-cp group invite NAME > NAME.invitation\n\nGive bob"}},
 	} {
 		got := generateLine(t, step.arguments)
-		wantOutcome(t, got, ExitDone, step.says...)
+		wantOutcome(t, got, exit.Done, step.says...)
 		if !strings.HasPrefix(got.stdout, step.begins) || got.stderr != "" {
 			t.Errorf("%q prints:\n%s%s", step.arguments, got.stdout, got.stderr)
 		}
@@ -51,10 +53,10 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 		}
 	}
 	writeFile(t, "slim-cluster/all-replicas.yaml", "cluster: {snapshots: {retain: 72}}")
-	wantOutcome(t, generateLine(t, ""), ExitDone, "cp-1, cp-2, cp-4, one at a time", "systemctl restart")
+	wantOutcome(t, generateLine(t, ""), exit.Done, "cp-1, cp-2, cp-4, one at a time", "systemctl restart")
 
 	writeFile(t, "slim-cluster/all-replicas.yaml", `northbound: [{endpoint: "0.0.0.0:50061", tls: {insecure: true}}]`)
-	wantOutcome(t, generateLine(t, "--renew"), ExitDone, "- reader: bob\n", "The listener 0.0.0.0:50061 has its own rules")
+	wantOutcome(t, generateLine(t, "--renew"), exit.Done, "- reader: bob\n", "The listener 0.0.0.0:50061 has its own rules")
 
 	var document struct {
 		New   bool `json:"new_cluster"`
@@ -70,13 +72,13 @@ func TestGenerateRestartsAReplicaThatHasMoved(t *testing.T) {
 	if first := generateLine(t, "cp-1.example.org cp-2.example.org cp-3.example.org"); strings.Contains(first.stdout, "restart") {
 		t.Errorf("a new cluster is restarted:\n%s", first.stdout)
 	}
-	wantOutcome(t, generateLine(t, "cp-2.example.net --remove cp-2"), ExitDone, "systemctl enable --now slim-cp\n  systemctl restart slim-cp\n")
+	wantOutcome(t, generateLine(t, "cp-2.example.net --remove cp-2"), exit.Done, "systemctl enable --now slim-cp\n  systemctl restart slim-cp\n")
 }
 
 func TestGenerateSaysHowPodsGetTheirFiles(t *testing.T) {
 	isolate(t)
 	for _, arguments := range []string{"--kubernetes", "--kubernetes --image slim-cp cp-1", "cp-1 --image slim-cp", "--kubernetes --image slim-cp --replicas 0"} {
-		wantOutcome(t, generateLine(t, arguments), ExitUsage, "--")
+		wantOutcome(t, generateLine(t, arguments), exit.Usage, "--")
 	}
 	const upgrade = "--namespace control -f secret.yaml\n  helm upgrade --install slim-cp CHART --namespace control --wait --values values.yaml --values own-values.yaml\n"
 	for _, step := range []struct {
@@ -92,24 +94,24 @@ func TestGenerateSaysHowPodsGetTheirFiles(t *testing.T) {
 		{"--reader bob", []string{"- reader: bob", "Give bob the folder"}},
 		{"--address cp.example.org --hubs hub,hub-b", []string{"--dir sites/hub-b --external-endpoint HOST:443"}},
 	} {
-		wantOutcome(t, generateLine(t, step.arguments), ExitDone, append(step.says, upgrade)...)
+		wantOutcome(t, generateLine(t, step.arguments), exit.Done, append(step.says, upgrade)...)
 	}
 }
 
 func TestGenerateForwardsThePortsThatItsStepsUse(t *testing.T) {
 	isolate(t)
-	wantOutcome(t, generateLine(t, "--kubernetes --image slim-cp:1"), ExitDone, "statefulset/slim-control 50051 50052 50054 ", "--via 127.0.0.1:50052 ")
+	wantOutcome(t, generateLine(t, "--kubernetes --image slim-cp:1"), exit.Done, "statefulset/slim-control 50051 50052 50054 ", "--via 127.0.0.1:50052 ")
 }
 
 func TestGenerateSaysHowHubsJoin(t *testing.T) {
 	isolate(t)
 	for _, arguments := range []string{"cp-1 --hubs=", "cp-1 --hubs hub-a, hub-b", "cp-1 --hubs hub-a,hub-a", "cp-1 hubs hub-a"} {
-		wantOutcome(t, generateLine(t, arguments), ExitUsage, "hub")
+		wantOutcome(t, generateLine(t, arguments), exit.Usage, "hub")
 	}
 	const apply, inviteSite = "slim-cp topology apply fleet.yaml", "slim-cp group invite NAME > NAME.invitation"
 	joining := func(hubs ...string) []string {
-		invitations := mapSlice(hubs, func(hub string) string { return fmt.Sprintf("slim-cp group invite %s > %[1]s.invitation", hub) })
-		joins := mapSlice(hubs, func(hub string) string {
+		invitations := xslices.Map(hubs, func(hub string) string { return fmt.Sprintf("slim-cp group invite %s > %[1]s.invitation", hub) })
+		joins := xslices.Map(hubs, func(hub string) string {
 			return "sudo slim-cp group join " + hub + ".invitation --dir /etc/slim --external-endpoint HOST:46359"
 		})
 		return slices.Concat([]string{apply}, invitations, joins)
@@ -134,14 +136,14 @@ func TestGenerateSaysHowHubsJoin(t *testing.T) {
 func TestGenerateWarnsOfALostKeyOnlyIfItMadeOne(t *testing.T) {
 	isolate(t)
 	const warning = "Never copy them over"
-	wantOutcome(t, generateLine(t, "cp-1 --dir lost"), ExitDone, warning)
+	wantOutcome(t, generateLine(t, "cp-1 --dir lost"), exit.Done, warning)
 	key, err := os.ReadFile("lost/key-1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	writeFile(t, "key-1", string(key))
 	got := generateLine(t, "cp-1 --dir .")
-	wantOutcome(t, got, ExitDone, "docs/rotate.md#replace-a-lost-generated-directory")
+	wantOutcome(t, got, exit.Done, "docs/rotate.md#replace-a-lost-generated-directory")
 	if strings.Contains(got.stdout, warning) {
 		t.Errorf("with the cluster's own key:\n%s", got.stdout)
 	}
@@ -150,29 +152,29 @@ func TestGenerateWarnsOfALostKeyOnlyIfItMadeOne(t *testing.T) {
 func TestHostNamedLikeAFlag(t *testing.T) {
 	isolate(t)
 	for _, arguments := range []string{"renew", "Renew", "cp-1 remove cp-3", "cp-1 operator alice", "cp-1 reader bob", "cp-1 dir a", "cp-1 output json", "help"} {
-		wantOutcome(t, generateLine(t, arguments), ExitUsage, "named like a flag")
+		wantOutcome(t, generateLine(t, arguments), exit.Usage, "named like a flag")
 	}
 	if _, err := os.Stat(defaultClusterDir); err == nil {
 		t.Error("a refused run has made the directory")
 	}
-	wantOutcome(t, generateLine(t, "renew. reader.example.org"), ExitDone, "replicas/renew/", "replicas/reader/")
+	wantOutcome(t, generateLine(t, "renew. reader.example.org"), exit.Done, "replicas/renew/", "replicas/reader/")
 }
 
 func TestGeneratedFilesPassTheirCheck(t *testing.T) {
 	isolate(t)
 	check := func(file string) outcome { return run(t, Options{}, "config", "check", "--strict", file) }
 	for _, arguments := range []string{"cp-1 cp-2 cp-3", "--reader bob"} {
-		wantOutcome(t, generateLine(t, arguments), ExitDone)
+		wantOutcome(t, generateLine(t, arguments), exit.Done)
 		for _, file := range []string{"replicas/cp-1/slim-cp.yaml", "all-replicas.yaml", "fleet.yaml"} {
-			wantOutcome(t, check("slim-cluster/"+file), ExitDone, "is valid")
+			wantOutcome(t, check("slim-cluster/"+file), exit.Done, "is valid")
 		}
 	}
 	writeFile(t, "slim-cluster/all-replicas.yaml", "limits: {links: many}")
-	wantOutcome(t, check("slim-cluster/all-replicas.yaml"), ExitFailed, "limits.links")
+	wantOutcome(t, check("slim-cluster/all-replicas.yaml"), exit.Failed, "limits.links")
 	t.Chdir("slim-cluster/replicas/cp-2")
-	wantOutcome(t, check("slim-cp.yaml"), ExitDone)
+	wantOutcome(t, check("slim-cp.yaml"), exit.Done)
 	writeFile(t, "key-1", "short")
-	wantOutcome(t, check("slim-cp.yaml"), ExitFailed, "encryption.keys")
+	wantOutcome(t, check("slim-cp.yaml"), exit.Failed, "encryption.keys")
 }
 
 type inviter struct {
@@ -185,7 +187,7 @@ func (inviter) Invite(context.Context, *slimcppb.InviteRequest) (*slimcppb.Invit
 
 func TestInviteTakesAddressesAndCAFromTheOperatorsFolder(t *testing.T) {
 	isolate(t)
-	wantOutcome(t, generateLine(t, "cp-1 cp-2 cp-3"), ExitDone)
+	wantOutcome(t, generateLine(t, "cp-1 cp-2 cp-3"), exit.Done)
 	pair, err := tls.LoadX509KeyPair("slim-cluster/replicas/cp-1/server.pem", "slim-cluster/replicas/cp-1/server.key")
 	if err != nil {
 		t.Fatal(err)
@@ -222,25 +224,25 @@ func TestInviteTakesAddressesAndCAFromTheOperatorsFolder(t *testing.T) {
 	want("--ca-file both.pem", "cp-1:50052,cp-2:50052,cp-3:50052", 2, false)
 	want("--address lb:443", "lb:443", 0, true)
 	want("--address lb:443 --ca-file both.pem", "lb:443", 2, false)
-	wantOutcome(t, generateLine(t, "--address slim-cp.example.org"), ExitDone)
+	wantOutcome(t, generateLine(t, "--address slim-cp.example.org"), exit.Done)
 	want("", "slim-cp.example.org:50052", 1, false)
 
 	// With another CA the command may be talking to another cluster.
-	wantOutcome(t, invite("--tls.ca_file both.pem"), ExitUsage, "--address is missing")
+	wantOutcome(t, invite("--tls.ca_file both.pem"), exit.Usage, "--address is missing")
 	writeFile(t, "slim-cluster/operators/admin/invitations.yaml", "ca_file: ca.pem")
-	wantOutcome(t, invite(""), ExitFailed, "invitations.yaml has no addresses")
+	wantOutcome(t, invite(""), exit.Failed, "invitations.yaml has no addresses")
 }
 
 func TestGenerateGivesEachFlagItsRole(t *testing.T) {
 	isolate(t)
 	got := generateLine(t, "admin --admin alice --operator carol --reader bob") // A host may be called admin.
-	wantOutcome(t, got, ExitDone)
+	wantOutcome(t, got, exit.Done)
 	wantParts(t, got.stdout, "- admin: alice\n", "- operator: carol ", "- reader: bob\n")
 }
 
 func TestGenerateLeavesAnAdministratorWhomOperatorNames(t *testing.T) {
 	isolate(t)
-	wantOutcome(t, generateLine(t, "cp-1 --admin alice,carol"), ExitDone)
+	wantOutcome(t, generateLine(t, "cp-1 --admin alice,carol"), exit.Done)
 	got := generateLine(t, "--operator carol,dave")
 	wantParts(t, got.stdout, "- admin: alice, carol\n", "- operator: dave ")
 	wantParts(t, got.stderr, "carol is an administrator, and stays one")

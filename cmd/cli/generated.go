@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/internal/auth/caller"
 )
 
@@ -27,7 +29,7 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 	if result.AccessChanged || result.HasOpenPorts || request.Renew || namesSomebody {
 		text.WriteString("\n" + accessSummary(result))
 	}
-	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{"cd " + shellWord(dir)}}
+	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{"cd " + cmdline.Quote(dir)}}
 	var steps []any
 	for _, step := range append([]nextStep{enter}, nextSteps(request, result)...) {
 		text.WriteString("\n" + indented(step.text+":", step.commands))
@@ -37,7 +39,7 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 		text.Reset()
 		text.WriteString(dryRunSummary(dir, result))
 	}
-	replicas := mapSlice(result.Replicas, func(replica clusterfiles.Replica) any {
+	replicas := xslices.Map(result.Replicas, func(replica clusterfiles.Replica) any {
 		return map[string]any{"name": replica.Name, "host": replica.Host, "folder": result.FolderOf(replica)}
 	})
 	roles := map[string]any{}
@@ -79,9 +81,9 @@ func generatedSummary(dir string, request clusterfiles.Request, result clusterfi
 	dir, size := printable(dir), countText(len(result.Replicas), "replica")
 	hosts := func(replicas []clusterfiles.Replica) string {
 		if result.Kubernetes != nil {
-			return strings.Join(mapSlice(replicas, func(replica clusterfiles.Replica) string { return replica.Name }), ", ")
+			return strings.Join(xslices.Map(replicas, func(replica clusterfiles.Replica) string { return replica.Name }), ", ")
 		}
-		return strings.Join(mapSlice(replicas, func(replica clusterfiles.Replica) string { return replica.Host }), ", ")
+		return strings.Join(xslices.Map(replicas, func(replica clusterfiles.Replica) string { return replica.Host }), ", ")
 	}
 	var lines []string
 	switch {
@@ -159,7 +161,7 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 		default:
 			reloaded = append(reloaded, replica.Name)
 		}
-		copies = append(copies, "scp "+replica.Folder()+"/* "+shellWord("root@"+bracketIPv6(replica.Host)+":/etc/slim-cp/"))
+		copies = append(copies, "scp "+replica.Folder()+"/* "+cmdline.Quote("root@"+bracketIPv6(replica.Host)+":/etc/slim-cp/"))
 		checks = append(checks, inputChecks(replica.Host, result.OutsideInputs[replica.Name])...)
 	}
 	if len(copies) > 0 {
@@ -198,12 +200,12 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 
 // inputChecks returns the commands that fail if a machine lacks a file, or a $VARIABLE in the unit's environment.
 func inputChecks(host string, inputs []string) []string {
-	return mapSlice(inputs, func(needed string) string {
-		check := "ls -l " + shellWord(needed)
+	return xslices.Map(inputs, func(needed string) string {
+		check := "ls -l " + cmdline.Quote(needed)
 		if name, isVariable := strings.CutPrefix(needed, "$"); isVariable {
-			check = "grep -c " + shellWord("^"+name+"=") + " /etc/default/slim-cp"
+			check = "grep -c " + cmdline.Quote("^"+name+"=") + " /etc/default/slim-cp"
 		}
-		return "ssh root@" + host + " " + shellWord(check)
+		return "ssh root@" + host + " " + cmdline.Quote(check)
 	})
 }
 
@@ -272,9 +274,9 @@ func retiringSteps(result clusterfiles.Result) []nextStep {
 	}
 	text := "Take"
 	if len(result.Added) > 0 {
-		text = `Once "slim-cp cluster status" shows ` + strings.Join(mapSlice(result.Added, func(r clusterfiles.Replica) string { return r.Name }), ", ") + " as a voter, take"
+		text = `Once "slim-cp cluster status" shows ` + strings.Join(xslices.Map(result.Added, func(r clusterfiles.Replica) string { return r.Name }), ", ") + " as a voter, take"
 	}
-	removals := mapSlice(result.Retired, func(replica clusterfiles.Replica) string { return "slim-cp cluster remove " + replica.Name })
+	removals := xslices.Map(result.Retired, func(replica clusterfiles.Replica) string { return "slim-cp cluster remove " + replica.Name })
 	return []nextStep{{
 		text + ` the old replicas out of the cluster, one at a time; "cluster leave" at one that still runs is gentler on its nodes`,
 		append(removals, replicaCheck(result)),
@@ -307,7 +309,7 @@ func hubSteps(result clusterfiles.Result) []nextStep {
 	}
 	invite := nextStep{
 		"Invite the hubs, and then each other site by its own name",
-		mapSlice(hubs, func(hub string) string { return "slim-cp group invite " + hub + " > " + hub + ".invitation" }),
+		xslices.Map(hubs, func(hub string) string { return "slim-cp group invite " + hub + " > " + hub + ".invitation" }),
 	}
 	switch {
 	case !result.IsNewCluster:

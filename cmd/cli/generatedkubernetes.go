@@ -5,14 +5,15 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/helm"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 )
 
 // kubernetesSteps are the steps of "config generate" for a cluster whose replicas are pods.
 func kubernetesSteps(request clusterfiles.Request, result clusterfiles.Result) []nextStep {
 	namespace := result.Kubernetes.Namespace
-	chart, missing := findChart("slim-cp")
-	install := nextStep{"Install the cluster", installCommands(namespace, clusterfiles.SecretFile, "slim-cp", chart, clusterfiles.ValuesFile, clusterfiles.OwnValuesFile)}
+	chart, missing := helm.FindChart("slim-cp")
+	install := nextStep{"Install the cluster", helm.InstallCommands(namespace, clusterfiles.SecretFile, "slim-cp", chart, clusterfiles.ValuesFile, clusterfiles.OwnValuesFile)}
 	if !result.IsNewCluster {
 		install.text = "Bring the cluster up to date with these files"
 		install.commands = install.commands[1:]

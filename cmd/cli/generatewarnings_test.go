@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 )
 
 const (
@@ -16,10 +18,10 @@ const (
 func generateWith(t *testing.T, first, settings string) outcome {
 	t.Helper()
 	isolate(t)
-	wantOutcome(t, generateLine(t, first), ExitDone)
+	wantOutcome(t, generateLine(t, first), exit.Done)
 	writeFile(t, "slim-cluster/all-replicas.yaml", settings)
 	got := generateLine(t, "")
-	wantOutcome(t, got, ExitDone)
+	wantOutcome(t, got, exit.Done)
 	return got
 }
 
@@ -126,7 +128,7 @@ func TestGenerateSendsSettingsOfTheFleetToItsFile(t *testing.T) {
 
 	generateWith(t, onMachines, "{sessions: {hold: 72h}, topology: {registration_auth: {type: spire, socket_path: /a}}}")
 	// A strict check that passed before these warnings must go on passing.
-	wantOutcome(t, run(t, Options{}, "config", "check", "--strict", "slim-cluster/all-replicas.yaml"), ExitDone)
+	wantOutcome(t, run(t, Options{}, "config", "check", "--strict", "slim-cluster/all-replicas.yaml"), exit.Done)
 	writeFile(t, "slim-cluster/fleet.yaml", "{sessions: {hold: 72h}, topology: {registration_auth: {type: spire, socket_path: keep}}}")
 	if got := generateLine(t, ""); got.stderr != "" {
 		t.Errorf("both files say the same: %s", got.stderr)
@@ -173,11 +175,11 @@ func TestGenerateSaysWhatItRemoves(t *testing.T) {
 	wantParts(t, generateLine(t, "--remove alice,lb.example.org").stdout, "Removed the user alice.\n", "Removed the address lb.example.org.\n")
 
 	refused := generateLine(t, "--remove erin")
-	wantOutcome(t, refused, ExitFailed, "erin cannot be removed", "all-replicas.yaml")
+	wantOutcome(t, refused, exit.Failed, "erin cannot be removed", "all-replicas.yaml")
 	wantNoParts(t, refused.stdout+refused.stderr, "is removed")
 
 	byHand := generateLine(t, "--remove by-hand")
-	wantOutcome(t, byHand, ExitFailed)
+	wantOutcome(t, byHand, exit.Failed)
 	wantParts(t, byHand.stderr, `"by-hand" keeps the role operator`, "all-replicas.yaml")
 }
 
@@ -205,7 +207,7 @@ func TestGenerateTakesAReferenceAtTheStartOfAPath(t *testing.T) {
 		wantParts(t, generateWith(t, onMachines, settings).stderr, want)
 	}
 	writeFile(t, "slim-cluster/all-replicas.yaml", `cluster: {colour: "${env:COLOUR}"}`)
-	wantOutcome(t, generateLine(t, ""), ExitFailed, "cluster.colour: unknown key")
+	wantOutcome(t, generateLine(t, ""), exit.Failed, "cluster.colour: unknown key")
 }
 
 func TestGenerateWarnsOfANullThatRemovesNothing(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
@@ -104,11 +105,11 @@ func TestGolden(t *testing.T) {
 					arguments = append(arguments, "--server", serve(t, &stub{empty: variant.empty}), "--output", variant.output)
 					got := run(t, dialect.options, arguments...)
 					if c.no {
-						if got.code != ExitNotConverged || !strings.HasPrefix(got.stderr, "Error: ") {
-							t.Fatalf("exit code %d, stderr %q; want %d and an error", got.code, got.stderr, ExitNotConverged)
+						if got.code != exit.NotConverged || !strings.HasPrefix(got.stderr, "Error: ") {
+							t.Fatalf("exit code %d, stderr %q; want %d and an error", got.code, got.stderr, exit.NotConverged)
 						}
-					} else if got.code != ExitDone || got.stderr != "" {
-						t.Fatalf("exit code %d, stderr %q; want %d and nothing", got.code, got.stderr, ExitDone)
+					} else if got.code != exit.Done || got.stderr != "" {
+						t.Fatalf("exit code %d, stderr %q; want %d and nothing", got.code, got.stderr, exit.Done)
 					}
 					folder := dialect.folder
 					hasRows := folder == "slim-cp" && !variant.empty && slices.Contains([]string{"node-list", "group-list", "link-list", "link-list-all", "segment-list"}, c.file)

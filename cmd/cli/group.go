@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -94,7 +95,7 @@ func listGroups(l *lister, command *cobra.Command) error {
 		return err
 	}, func(ctx context.Context, api API) error {
 		answer, err := api.ListGroups(ctx, request)
-		groups = mapSlice(answer.GetDomains(), func(entry *controlplanepb.DomainEntry) *slimcppb.GroupRow {
+		groups = xslices.Map(answer.GetDomains(), func(entry *controlplanepb.DomainEntry) *slimcppb.GroupRow {
 			return &slimcppb.GroupRow{Entry: entry, State: "UNKNOWN", NodeCount: uint32(len(entry.GetNodes()))}
 		})
 		return err

@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
@@ -18,7 +20,7 @@ type groupFilter struct {
 
 func (f *groupFilter) define(command *cobra.Command, c *Client, usage string) {
 	command.Flags().StringVarP(&f.name, groupFlag, "g", "", usage)
-	completeFlag(command, groupFlag, completeWith(groupNames(c)))
+	cmdline.CompleteFlag(command, groupFlag, completeWith(groupNames(c)))
 }
 
 // accepts reports whether --group names one of the groups, or is unset.
@@ -38,7 +40,7 @@ func (f *groupFilter) check(command *cobra.Command, c *Client) error {
 		return nil
 	}
 	groups, err := fetchGroups(c, command, "list groups", groupNoun())
-	names := mapSlice(groups, (*controlplanepb.DomainEntry).GetDomainName)
+	names := xslices.Map(groups, (*controlplanepb.DomainEntry).GetDomainName)
 	if err == nil && !slices.Contains(names, f.name) {
 		return notFound("group", f.name, slices.Values(names))
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
@@ -45,7 +46,7 @@ func readSecret(c *Client, command *cobra.Command, args []string, path string) (
 	case len(args) > 0 && path == "":
 		return args[0], nil
 	case (len(args) > 0) == (path != ""):
-		return "", usageErrorf("give either SECRET or --%s", secretFileFlag)
+		return "", exit.UsageErrorf("give either SECRET or --%s", secretFileFlag)
 	}
 	ctx, cancel := c.FileReadContext(command)
 	defer cancel()

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/blocking"
 )
 
 // makeInterruptible wraps a command and its subcommands so that a signal ends them even while they are
@@ -21,7 +23,7 @@ func makeInterruptible(command *cobra.Command, c *Client, offline []*cobra.Comma
 				newContext := func() (context.Context, context.CancelFunc) { return c.FileReadContext(command) }
 				command.SetOut(&timeoutWriter{out: out, newContext: newContext})
 			}
-			return runOrAbandon(command.Context(), func() error { return run(command, args) })
+			return blocking.RunOrAbandon(command.Context(), func() error { return run(command, args) })
 		}
 	}
 	for _, child := range command.Commands() {
@@ -43,7 +45,7 @@ func (w *timeoutWriter) Write(p []byte) (int, error) {
 		ctx, cancel := w.newContext()
 		defer cancel()
 		p = slices.Clone(p) // The write may outlive this call.
-		w.err = runOrAbandon(ctx, func() error { _, err := w.out.Write(p); return err })
+		w.err = blocking.RunOrAbandon(ctx, func() error { _, err := w.out.Write(p); return err })
 	}
 	if w.err != nil {
 		return 0, w.err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/blocking"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -30,9 +31,9 @@ func TestWhichCommandsGiveUpABlockedWrite(t *testing.T) {
 		watch, signal, offline bool
 		want                   error
 	}{
-		"the timeout ends a command":                     {want: errBlocked},
+		"the timeout ends a command":                     {want: blocking.ErrBlocked},
 		"a watch waits for its pager":                    {watch: true},
-		"a signal ends a watch":                          {watch: true, signal: true, want: errBlocked},
+		"a signal ends a watch":                          {watch: true, signal: true, want: blocking.ErrBlocked},
 		"work on a data directory is not left half done": {offline: true, signal: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,14 +11,15 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
@@ -40,7 +41,7 @@ func inviteCommand(c *Client, printer *Printer) *cobra.Command {
 		Long: "Print a line with which one site can join as this group, by \"slim-cp group join\". Whoever has the line can do that, so pass it on as you would a password. " +
 			"With a context of \"config generate\" it needs no flag: the addresses and the CA are in the operator's folder. " +
 			"It needs registration by shared secrets, and a southbound listener with TLS and without client_ca, auth or SPIRE.",
-		Args: namedArgs("NAME"), ValidArgsFunction: completeArgs(groupNames(c)),
+		Args: cmdline.NamedArgs("NAME"), ValidArgsFunction: completeArgs(groupNames(c)),
 		RunE: func(command *cobra.Command, args []string) error {
 			line := &slimcppb.InvitationLine{Group: args[0], Code: make([]byte, site.CodeBytes)}
 			_, _ = rand.Read(line.Code) // crypto/rand.Read never fails.
@@ -55,7 +56,7 @@ func inviteCommand(c *Client, printer *Printer) *cobra.Command {
 	flags.StringVar(&caFile, "ca-file", "", "`file` with the CA of that port's certificate (default: that of a generated context; with --address, the site's system has it)")
 	flags.Var(&life, "expires", "how long the invitation can be redeemed")
 	flags.BoolVar(&replace, "replace", false, "let the site replace the secret that the group has, and so take the place of an evicted site")
-	completeFlag(command, "address", cobra.NoFileCompletions)
+	cmdline.CompleteFlag(command, "address", cobra.NoFileCompletions)
 	return command
 }
 
@@ -75,14 +76,14 @@ func addAddressesAndCAs(c *Client, command *cobra.Command, line *slimcppb.Invita
 	case command.Flags().Changed("address"):
 		if caFile == "" {
 			warn(command, "the invitation has no CA, so the site's system must trust the certificate at that address. "+
-				"If the replicas' own CA has signed it, invite again with --ca-file "+shellWord(trusted))
+				"If the replicas' own CA has signed it, invite again with --ca-file "+cmdline.Quote(trusted))
 		}
 	default:
 		// Read the defaults from the folder of the trusted CA file. That folder belongs to the cluster
 		// in use, whatever its context is called.
 		generated, err := clusterfiles.ReadInvitationDefaults(ctx, filepath.Dir(trusted))
 		if errors.Is(err, fs.ErrNotExist) {
-			return usageErrorf(`--address is missing: give HOST:PORT of the southbound port, or run "config generate" again `+
+			return exit.UsageErrorf(`--address is missing: give HOST:PORT of the southbound port, or run "config generate" again `+
 				"for an operator's folder with %s", clusterfiles.InvitationsFile)
 		}
 		if err != nil {
@@ -94,7 +95,7 @@ func addAddressesAndCAs(c *Client, command *cobra.Command, line *slimcppb.Invita
 		}
 	}
 	if line.Addresses, err = tlsAddresses(addresses); err != nil {
-		return usageErrorf("%s: %v", addressSource, err)
+		return exit.UsageErrorf("%s: %v", addressSource, err)
 	}
 	if line.Authorities, err = readAuthorities(ctx, caFile); err != nil {
 		return fmt.Errorf("%s: %w", caSource, err)
@@ -122,7 +123,7 @@ func readAuthorities(ctx context.Context, path string) ([][]byte, error) {
 		return nil, nil
 	}
 	certificates, err := input.ReadCertificates(ctx, path)
-	return mapSlice(certificates, func(certificate *x509.Certificate) []byte { return certificate.Raw }), err
+	return xslices.Map(certificates, func(certificate *x509.Certificate) []byte { return certificate.Raw }), err
 }
 
 func invite(c *Client, printer *Printer, command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
@@ -154,8 +155,8 @@ func invite(c *Client, printer *Printer, command *cobra.Command, line *slimcppb.
 		if len(peers) == 0 {
 			peers = []string{"OTHER_GROUP"}
 		}
-		links = mapSlice(peers, func(peer string) string {
-			return "slim-cp link add " + shellWord(line.GetGroup()) + " " + shellWord(peer)
+		links = xslices.Map(peers, func(peer string) string {
+			return "slim-cp link add " + cmdline.Quote(line.GetGroup()) + " " + cmdline.Quote(peer)
 		})
 	}
 	if printer.Format.isHumanReadable() { // Remarks go to standard error, so that a pipe gets only the invitation.
@@ -165,16 +166,6 @@ func invite(c *Client, printer *Printer, command *cobra.Command, line *slimcppb.
 	return Print(command, text+"\n", map[string]any{
 		"id": id, "group": line.GetGroup(), "invitation": text, "expires_unix_nanos": expires, "commands": links, "changed": true,
 	}, id)
-}
-
-var shellSafeWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// shellWord quotes a text for a command that people paste into a shell.
-func shellWord(text string) string {
-	if shellSafeWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 func invitationCommand(c *Client, printer *Printer) *cobra.Command {
@@ -196,13 +187,13 @@ func invitationCommand(c *Client, printer *Printer) *cobra.Command {
 	})
 	open := func(command *cobra.Command, _ string) []string {
 		all, _ := invitations(command)
-		return mapSlice(filterSlice(all, func(i *slimcppb.Invitation) bool { return i.GetState() == "OPEN" }), (*slimcppb.Invitation).GetId)
+		return xslices.Map(xslices.Filter(all, func(i *slimcppb.Invitation) bool { return i.GetState() == "OPEN" }), (*slimcppb.Invitation).GetId)
 	}
 	return nounCommand(&cobra.Command{Use: "invitation", Short: "The invitations that \"group invite\" has made"}, list, &cobra.Command{
-		Use: "revoke ID", Short: "Close an invitation that has not been used", Args: namedArgs("ID"), ValidArgsFunction: completeArgs(open),
+		Use: "revoke ID", Short: "Close an invitation that has not been used", Args: cmdline.NamedArgs("ID"), ValidArgsFunction: completeArgs(open),
 		RunE: func(command *cobra.Command, args []string) error {
 			if _, err := hex.DecodeString(args[0]); err != nil || len(args[0]) != 12 { // The argument may be the secret invitation itself, which must not reach a log.
-				return usageErrorf(`ID: accepted are the 12 digits that "slim-cp invitation list" shows`)
+				return exit.UsageErrorf(`ID: accepted are the 12 digits that "slim-cp invitation list" shows`)
 			}
 			return submitAndPrint(c, printer, command, "revoke invitation", &slimcppb.RevokeInvitationRequest{Id: args[0]}, API.RevokeInvitation, "Invitation "+args[0]+" revoked", args[0])
 		},

@@ -19,6 +19,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/userfile"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/files/durable"
@@ -60,7 +62,7 @@ func joinGroupCommand(c *Client) *cobra.Command {
 			"As root and with --dir " + site.ServiceDir + ", it sets the files up for the systemd units of the package.\n\n" +
 			"It makes and saves the group's secret first. So if it fails halfway, run it again with the same --dir. That undoes no edit, " +
 			"and keeps the flags of the earlier run unless you give other values.",
-		Args: namedArgs("INVITATION"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: cmdline.NamedArgs("INVITATION"), ValidArgsFunction: cobra.NoFileCompletions,
 		Annotations: map[string]string{ownAddressAnnotation: ""},
 		RunE: func(command *cobra.Command, args []string) error {
 			ctx, cancel := c.FileReadContext(command)
@@ -104,8 +106,8 @@ func joinGroupCommand(c *Client) *cobra.Command {
 	flags.BoolVar(&j.Kubernetes, "kubernetes", false, "write Secrets and values for the chart slim-site instead, and a kustomization for upstream's chart")
 	flags.StringVar(&j.namespace, "namespace", "", "with --kubernetes: the `namespace` in the printed commands (default slim-GROUP)")
 	flags.StringVar(&j.Via, "via", "", "redeem at this `HOST:PORT`, such as a port-forward; the certificate must still have the invitation's name, and the files keep its address")
-	completeFlag(command, "namespace", cobra.NoFileCompletions)
-	completeFlag(command, "via", cobra.NoFileCompletions)
+	cmdline.CompleteFlag(command, "namespace", cobra.NoFileCompletions)
+	cmdline.CompleteFlag(command, "via", cobra.NoFileCompletions)
 	flags.StringVar(&j.Image, "image", "", "with --kubernetes: the `image` of slim-cp, for the sidecar")
 	return command
 }
@@ -191,7 +193,7 @@ func (j *groupJoin) draftPath(line *slimcppb.InvitationLine) string {
 // of the node, which may be running.
 func (j *groupJoin) run(ctx context.Context, line *slimcppb.InvitationLine) error {
 	draft := j.draftPath(line)
-	unlock, err := lockFolderOf(ctx, draft)
+	unlock, err := userfile.LockFolderOf(ctx, draft)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/helm"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 )
 
@@ -43,11 +45,11 @@ func (j *groupJoin) print(command *cobra.Command) error {
 
 // chartCommands returns the commands that install the site with the Helm chart slim-site, and their heading.
 func (j *groupJoin) chartCommands() (heading string, commands []string) {
-	chart, missing := findChart("slim-site")
+	chart, missing := helm.FindChart("slim-site")
 	namespace := cmp.Or(j.namespace, site.Namespace(j.Group))
 	path := func(name string) string { return filepath.Join(j.Dir, name) }
 	return strings.TrimSpace(missing + " Start its pods:"),
-		installCommands(namespace, path("secret.yaml"), "slim", chart, path(site.ValuesFile), path(site.OwnValuesFile))
+		helm.InstallCommands(namespace, path("secret.yaml"), "slim", chart, path(site.ValuesFile), path(site.OwnValuesFile))
 }
 
 // socketHint says where applications get the low latency, and whose applications can connect there.
@@ -74,7 +76,7 @@ func (j *groupJoin) serviceHint() string {
 
 // startCommands returns the shell commands that start the site's node.
 func (j *groupJoin) startCommands() []string {
-	path := func(name string) string { return shellWord(filepath.Join(j.Dir, name)) }
+	path := func(name string) string { return cmdline.Quote(filepath.Join(j.Dir, name)) }
 	switch node := "slim --config " + path("node.yaml"); {
 	case j.Kubernetes:
 		namespace := cmp.Or(j.namespace, "slim")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/auth"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
@@ -43,27 +44,27 @@ func (j *groupJoin) checkFlags() error {
 	sidecar, _ := netip.ParseAddrPort(j.Sidecar)
 	switch {
 	case badToken != nil || fsm.CheckNodeID(j.Group, j.NodeID) != nil:
-		return usageErrorf("--node-id %q: accepted is a name without ':' or white space", j.NodeID)
+		return exit.UsageErrorf("--node-id %q: accepted is a name without ':' or white space", j.NodeID)
 	case applications.Port() == 0:
-		return usageErrorf("--listen: accepted is IP:PORT")
+		return exit.UsageErrorf("--listen: accepted is IP:PORT")
 	case sidecar.Port() == 0 || !sidecar.Addr().IsLoopback() || sidecar.Port() == applications.Port():
-		return usageErrorf("--sidecar-listen: accepted is a loopback IP:PORT, with a port of its own")
+		return exit.UsageErrorf("--sidecar-listen: accepted is a loopback IP:PORT, with a port of its own")
 	case j.Kubernetes && (given != "" || j.Sidecar != defaultSidecar):
-		return usageErrorf("--node-id and --sidecar-listen do not apply to --kubernetes")
+		return exit.UsageErrorf("--node-id and --sidecar-listen do not apply to --kubernetes")
 	case (j.Kubernetes && !j.noSidecar) != (j.Image != ""):
-		return usageErrorf("give --image with --kubernetes, unless there is no sidecar")
+		return exit.UsageErrorf("give --image with --kubernetes, unless there is no sidecar")
 	case j.namespace != "" && !j.Kubernetes:
-		return usageErrorf("--namespace needs --kubernetes")
+		return exit.UsageErrorf("--namespace needs --kubernetes")
 	case j.namespace != "" && clusterfiles.CheckNamespace(j.namespace) != nil:
-		return usageErrorf("--%w", clusterfiles.CheckNamespace(j.namespace))
+		return exit.UsageErrorf("--%w", clusterfiles.CheckNamespace(j.namespace))
 	case j.Via != "" && dial.CheckAddress(j.Via) != nil:
-		return usageErrorf("--via: accepted is HOST:PORT, with an IPv6 address in brackets")
+		return exit.UsageErrorf("--via: accepted is HOST:PORT, with an IPv6 address in brackets")
 	case j.MTLSOnly && (j.noSidecar || j.linkCAFile != ""):
-		return usageErrorf("--mtls-only needs a sidecar, and excludes --link-ca-file")
+		return exit.UsageErrorf("--mtls-only needs a sidecar, and excludes --link-ca-file")
 	case j.LowLatency && j.noSidecar:
-		return usageErrorf("--low-latency needs a sidecar, which dials the links")
+		return exit.UsageErrorf("--low-latency needs a sidecar, which dials the links")
 	case j.LowLatency && j.Kubernetes:
-		return usageErrorf("--low-latency does not apply to --kubernetes, since other pods cannot reach a Unix socket: " +
+		return exit.UsageErrorf("--low-latency does not apply to --kubernetes, since other pods cannot reach a Unix socket: " +
 			"for the tunnel alone, set links.tunnel in the chart slim-site")
 	}
 	if j.noSidecar {
@@ -73,7 +74,7 @@ func (j *groupJoin) checkFlags() error {
 		return j.checkHubFlags(applications, sidecar)
 	}
 	if cmp.Or(j.CertFile, j.KeyFile, j.LinkListen) != "" {
-		return usageErrorf("--cert-file, --key-file and --link-listen need --external-endpoint")
+		return exit.UsageErrorf("--cert-file, --key-file and --link-listen need --external-endpoint")
 	}
 	return nil
 }
@@ -82,19 +83,19 @@ func (j *groupJoin) checkFlags() error {
 func (j *groupJoin) checkHubFlags(applications, sidecar netip.AddrPort) error {
 	switch {
 	case dial.CheckAddress(j.External) != nil:
-		return usageErrorf("--external-endpoint: accepted is HOST:PORT, with an IPv6 address in brackets")
+		return exit.UsageErrorf("--external-endpoint: accepted is HOST:PORT, with an IPv6 address in brackets")
 	case j.LinkPort() == applications.Port() || j.LinkPort() == sidecar.Port():
-		return usageErrorf("--external-endpoint needs a port of its own, and --listen or --sidecar-listen has %d", j.LinkPort())
+		return exit.UsageErrorf("--external-endpoint needs a port of its own, and --listen or --sidecar-listen has %d", j.LinkPort())
 	case (j.CertFile == "") != (j.KeyFile == ""):
-		return usageErrorf("give both of --cert-file and --key-file, or none")
+		return exit.UsageErrorf("give both of --cert-file and --key-file, or none")
 	case j.CertFile != "" && j.LinkListen != "":
-		return usageErrorf("--link-listen does not apply to --cert-file")
+		return exit.UsageErrorf("--link-listen does not apply to --cert-file")
 	case j.CertFile != "":
 		return nil
 	case j.noSidecar:
-		return usageErrorf("without a sidecar, --external-endpoint needs --cert-file and --key-file")
+		return exit.UsageErrorf("without a sidecar, --external-endpoint needs --cert-file and --key-file")
 	case !isDiallable(j.External):
-		return usageErrorf("--external-endpoint %q: accepted is a DNS name in ASCII or an address that other sites can dial", j.External)
+		return exit.UsageErrorf("--external-endpoint %q: accepted is a DNS name in ASCII or an address that other sites can dial", j.External)
 	}
 	taken := func(address netip.AddrPort) bool {
 		return address == sidecar || address.Port() == applications.Port() || address.Port() == j.LinkPort()
@@ -105,7 +106,7 @@ func (j *groupJoin) checkHubFlags(applications, sidecar netip.AddrPort) error {
 	}
 	j.LinkListen = cmp.Or(j.LinkListen, defaultLinkListen)
 	if node, _ := netip.ParseAddrPort(j.LinkListen); node.Port() == 0 || !node.Addr().IsLoopback() || taken(node) {
-		return usageErrorf("--link-listen %q: accepted is a loopback IP:PORT, with a port of its own", j.LinkListen)
+		return exit.UsageErrorf("--link-listen %q: accepted is a loopback IP:PORT, with a port of its own", j.LinkListen)
 	}
 	return nil
 }

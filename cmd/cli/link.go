@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
@@ -28,7 +29,7 @@ func linkNoun(c *Client, printer *Printer, word string, list *cobra.Command) *co
 	})
 	for _, command := range []*cobra.Command{add, remove} {
 		command.Flags().StringVarP(&segment, "segment", "s", defaultSegment, "segment of the topology")
-		completeFlag(command, "segment", completeWith(segmentNames(c)))
+		cmdline.CompleteFlag(command, "segment", completeWith(segmentNames(c)))
 		command.ValidArgsFunction = completeArgs(groupNames(c), groupNames(c))
 	}
 	return nounCommand(&cobra.Command{

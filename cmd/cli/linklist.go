@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -51,7 +51,7 @@ func (l *linkList) run(command *cobra.Command) error {
 		return err
 	}, func(ctx context.Context, api API) error {
 		entries, err := receiveAll(api.ListLinks(ctx, l.request()))
-		links = mapSlice(entries, rows.LinkOfEntry)
+		links = xslices.Map(entries, rows.LinkOfEntry)
 		return err
 	})
 	if err == nil && len(links) == 0 {
@@ -61,7 +61,7 @@ func (l *linkList) run(command *cobra.Command) error {
 		return err
 	}
 	hidden := hiddenCounts{}
-	links = filterSlice(links, func(link *slimcppb.LinkRow) bool {
+	links = xslices.Filter(links, func(link *slimcppb.LinkRow) bool {
 		return l.group.accepts(link.GetSourceGroup(), link.GetDestGroup()) && hidden.shows(l.filter, link.GetState())
 	})
 	list := linkListing(l.showsTraffic())

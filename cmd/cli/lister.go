@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 )
 
 // lister has the flags of one list command, and prints the list as they say. A flag that the command does not
@@ -39,7 +41,7 @@ func (l *lister) addGroupFlag(command *cobra.Command, usage string) {
 func (l *lister) addSortFlag(command *cobra.Command, list listing) {
 	usage := "sort by this `column`, with a leading - in descending order: " + strings.Join(list.sortKeys(), ", ")
 	command.Flags().StringVar(&l.options.SortBy, sortFlag, "", usage)
-	completeFlag(command, sortFlag, cobra.FixedCompletions(list.sortKeys(), cobra.ShellCompDirectiveNoFileComp))
+	cmdline.CompleteFlag(command, sortFlag, cobra.FixedCompletions(list.sortKeys(), cobra.ShellCompDirectiveNoFileComp))
 }
 
 // readRows reads a list by RowService, and from a replica that is not upgraded yet by upstream's API.

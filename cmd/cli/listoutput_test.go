@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 	"pgregory.net/rapid"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
@@ -110,10 +111,10 @@ func TestAListThatBreaksOffPrintsNothingOfIt(t *testing.T) {
 	isolate(t)
 	broken, whole := serve(t, &breakingStub{}), serve(t, &stub{})
 	for _, f := range formats() {
-		if got := runLine(t, broken, "route list -o "+f, ExitFailed).stdout; got != "" {
+		if got := runLine(t, broken, "route list -o "+f, exit.Failed).stdout; got != "" {
 			t.Errorf("-o %s prints %.80q", f, got)
 		}
-		if got, want := runLine(t, broken+","+whole, "route list -o "+f, ExitDone).stdout, runLine(t, whole, "route list -o "+f, ExitDone).stdout; got != want {
+		if got, want := runLine(t, broken+","+whole, "route list -o "+f, exit.Done).stdout, runLine(t, whole, "route list -o "+f, exit.Done).stdout; got != want {
 			t.Errorf("-o %s prints %.200q after a failover, want %.200q", f, got, want)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
@@ -14,10 +15,10 @@ func TestCommandsTryTheLocalSocketOnlyIfNothingIsConfigured(t *testing.T) {
 	isolate(t)
 	local, named := &stub{}, &stub{}
 	localSocket = strings.TrimPrefix(serveUnix(t, local), "unix://")
-	if got := run(t, Options{}, "segment", "list"); got.code != ExitDone || local.calls() != 1 {
+	if got := run(t, Options{}, "segment", "list"); got.code != exit.Done || local.calls() != 1 {
 		t.Fatalf("%d calls at the socket: %+v", local.calls(), got)
 	}
-	runLine(t, serve(t, named), "segment list", ExitDone)
+	runLine(t, serve(t, named), "segment list", exit.Done)
 	for name, c := range map[string]endpoint{
 		"credentials": {isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer, Authorization: "Bearer x"}},
 		"TLS":         {isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer, TLS: &tls.Config{MinVersion: tls.VersionTLS13}}},

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -14,7 +16,7 @@ func logLevels() []string { return []string{"trace", "debug", "info", "warn", "e
 
 func checkLevel(level string) error {
 	if !slices.Contains(logLevels(), level) {
-		return usageErrorf("level %q: accepted are %s", level, strings.Join(logLevels(), ", "))
+		return exit.UsageErrorf("level %q: accepted are %s", level, strings.Join(logLevels(), ", "))
 	}
 	return nil
 }
@@ -43,6 +45,6 @@ func logLevelCommand(c *Client, printer *Printer) *cobra.Command {
 		},
 	}
 	command.Flags().StringVar(&request.Replica, "replica", "", "this member instead of the replica asked")
-	completeFlag(command, "replica", completeWith(replicaNames(c)))
+	cmdline.CompleteFlag(command, "replica", completeWith(replicaNames(c)))
 	return command
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -45,8 +46,8 @@ func monitorCommand(c *Client, printer *Printer) *cobra.Command {
 	flags.BoolVar(&m.noLogs, "no-logs", false, "show only events")
 	flags.BoolVar(&m.noEvents, "no-events", false, "show only log lines")
 	m.command.MarkFlagsMutuallyExclusive("no-logs", "no-events")
-	completeFlag(m.command, "replica", completeWith(replicaNames(c)))
-	completeFlag(m.command, "level", cobra.FixedCompletions(logLevels(), cobra.ShellCompDirectiveNoFileComp))
+	cmdline.CompleteFlag(m.command, "replica", completeWith(replicaNames(c)))
+	cmdline.CompleteFlag(m.command, "level", cobra.FixedCompletions(logLevels(), cobra.ShellCompDirectiveNoFileComp))
 	return m.command
 }
 

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -29,7 +30,7 @@ func TestWatchOutlastsAGapButNotADenial(t *testing.T) {
 			}
 			return status.Error(codes.OutOfRange, "too old")
 		}))
-		wantParts(t, runLine(t, address, line+" --timeout 1m", ExitFailed).stderr, warning, "no watch from index 0")
+		wantParts(t, runLine(t, address, line+" --timeout 1m", exit.Failed).stderr, warning, "no watch from index 0")
 	}
 }
 
@@ -38,7 +39,7 @@ func TestBundleRefusesNamesThatLeaveItsFolder(t *testing.T) {
 	address := serve(t, &stub{empty: true}, grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		return stream.SendMsg(&slimcppb.DiagnosticsResponse{File: "../../.profile", Data: []byte("x")})
 	}))
-	got := runLine(t, address, "debug bundle", ExitDone)
+	got := runLine(t, address, "debug bundle", exit.Done)
 	wantParts(t, got.stderr, "it sent a file with the name")
 	wantParts(t, got.stdout, "with 3 files") // two of status, and the problems
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -19,8 +20,8 @@ func nameCommand(c *Client, printer *Printer) *cobra.Command {
 	})
 	list.Flags().StringVarP(&prefix, "prefix", "p", "", "only names that begin with this `text`, such as acme/shop/")
 	list.Flags().StringVarP(&nodeID, "node", "n", "", "only names that this `node` announces")
-	completeFlag(list, "prefix", completeWith(serviceNames(c)))
-	completeFlag(list, "node", completeWith(nodeNames(c)))
+	cmdline.CompleteFlag(list, "prefix", completeWith(serviceNames(c)))
+	cmdline.CompleteFlag(list, "node", completeWith(nodeNames(c)))
 	l.addGroupFlag(list, "only names that a node of this `group` announces")
 	l.addSortFlag(list, nameListing())
 	l.verbose.define(list, "list all nodes of each name")

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -53,7 +54,7 @@ func fetchNodes(c *Client, command *cobra.Command, action string) ([]*controlpla
 func nodeRowsOfEntries(ctx context.Context, api API) ([]*slimcppb.NodeRow, error) {
 	var trailer metadata.MD
 	entries, err := receiveAll(api.ListNodes(ctx, &controlplanepb.NodeListRequest{}, grpc.Trailer(&trailer)))
-	nodes := mapSlice(entries, rows.NodeOfEntry)
+	nodes := xslices.Map(entries, rows.NodeOfEntry)
 	for _, node := range nodes {
 		node.Duplicate = slices.Contains(trailer.Get(duplicateKey), node.GetEntry().GetId())
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
@@ -20,7 +21,7 @@ func (*twoListeners) ListNodes(_ *controlplanepb.NodeListRequest, stream control
 func TestNodeListShowsTheListenerThatOthersDial(t *testing.T) {
 	isolate(t)
 	server := serve(t, &twoListeners{})
-	wantParts(t, runLine(t, server, "node list", ExitDone).stdout, "hub.example:46359")
+	wantParts(t, runLine(t, server, "node list", exit.Done).stdout, "hub.example:46359")
 	if got := run(t, Options{Dialect: Slimctl, Server: server}, "controller", "node", "list").stdout; !strings.Contains(got, "127.0.0.1:46357") {
 		t.Errorf("slimctl shows the first listener, as upstream's does:\n%s", got)
 	}

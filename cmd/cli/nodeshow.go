@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -83,10 +84,10 @@ func (r *nodeReport) text(info *slimcppb.NodeInfo) string {
 		refusals = r.formatSection("Refusals", info.GetRefusals(), info.GetRefusalCount())
 	}
 	return indented("Node "+info.GetNodeId(), facts) + findings +
-		r.formatSection("Endpoints", mapSlice(info.GetEndpoints(), endpointText), uint64(len(info.GetEndpoints()))) +
-		r.formatSection("Links", mapSlice(info.GetLinks(), r.linkText), info.GetLinkCount()) +
+		r.formatSection("Endpoints", xslices.Map(info.GetEndpoints(), endpointText), uint64(len(info.GetEndpoints()))) +
+		r.formatSection("Links", xslices.Map(info.GetLinks(), r.linkText), info.GetLinkCount()) +
 		r.formatSection("Names", info.GetNames(), info.GetNameCount()) + refusals +
-		r.formatSection("Last events", mapSlice(info.GetEvents(), r.eventText), uint64(len(info.GetEvents())))
+		r.formatSection("Last events", xslices.Map(info.GetEvents(), r.eventText), uint64(len(info.GetEvents())))
 }
 
 // formatSection formats one section of "node show": a heading with the total number of items, and their

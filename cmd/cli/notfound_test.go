@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
@@ -40,19 +41,19 @@ func TestFiltersOfUnknownNodes(t *testing.T) {
 	} {
 		got := run(t, Options{}, append(strings.Fields(c.line), "--server", address)...)
 		if c.unknown == "" {
-			if got.code != ExitDone || got.stderr != "" {
+			if got.code != exit.Done || got.stderr != "" {
 				t.Errorf("%s: exit code %d, stderr %q", c.line, got.code, got.stderr)
 			}
 			continue
 		}
-		if got.code != ExitFailed || got.stdout != "" {
+		if got.code != exit.Failed || got.stdout != "" {
 			t.Errorf("%s: exit code %d, stdout %q", c.line, got.code, got.stdout)
 		}
 		checkErrorLine(t, got.stderr, "node "+c.unknown+" not found")
 	}
 	// Scripts that use upstream's tool know an empty list.
 	got := run(t, Options{Dialect: Slimctl}, "c", "link", "list", "-o", "nobody", "--server", address)
-	if got.code != ExitDone || got.stdout != "Links: 0 (applied only)\n\n" || !strings.HasPrefix(got.stderr, "Warning: list links: node nobody not found") {
+	if got.code != exit.Done || got.stdout != "Links: 0 (applied only)\n\n" || !strings.HasPrefix(got.stderr, "Warning: list links: node nobody not found") {
 		t.Errorf("slimctl: exit code %d, stdout %q, stderr %q", got.code, got.stdout, got.stderr)
 	}
 }
@@ -63,11 +64,11 @@ func TestRemovingAnUnknownGroupWarns(t *testing.T) {
 	isolate(t)
 	address := serve(t, &stub{})
 	got := run(t, Options{Dialect: Slimctl}, "c", "group", "remove", "Alpha", "--server", address)
-	if got.code != ExitDone || got.stderr != "Warning: group 'Alpha' was not there\n" {
+	if got.code != exit.Done || got.stderr != "Warning: group 'Alpha' was not there\n" {
 		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
 	}
 	got = run(t, Options{Dialect: Slimctl}, "c", "domain", "remove", "alpha", "--server", address)
-	if got.code != ExitDone || got.stderr != "" {
+	if got.code != exit.Done || got.stderr != "" {
 		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
 	}
 }
@@ -78,10 +79,10 @@ func TestExplainExitCodes(t *testing.T) {
 	address := serve(t, &stub{})
 	for _, format := range []string{"table", "json"} {
 		got := run(t, Options{}, "explain", "route", "org/ns/app", "a", "-o", format, "--server", address)
-		if got.code != ExitNotConverged || got.stdout == "" || got.stderr != "Error: Route to org/ns/app from group a does not work\n" {
+		if got.code != exit.NotConverged || got.stdout == "" || got.stderr != "Error: Route to org/ns/app from group a does not work\n" {
 			t.Errorf("exit code %d, stdout %q, stderr %q", got.code, got.stdout, got.stderr)
 		}
-		if got := run(t, Options{}, "explain", "link", "a", "b", "-o", format, "--server", address); got.code != ExitDone || got.stderr != "" {
+		if got := run(t, Options{}, "explain", "link", "a", "b", "-o", format, "--server", address); got.code != exit.Done || got.stderr != "" {
 			t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -57,26 +59,26 @@ func TestNamesAreSelectedAndSorted(t *testing.T) {
 		"cluster demote cp-3":                  "cp-3",
 		"status":                               "",
 	} {
-		if got := runLine(t, address, line+" -o name", ExitDone).stdout; strings.ReplaceAll(strings.TrimSpace(got), "\n", " ") != want {
+		if got := runLine(t, address, line+" -o name", exit.Done).stdout; strings.ReplaceAll(strings.TrimSpace(got), "\n", " ") != want {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}
 	}
 	for _, line := range []string{"node list", "link list", "route list", "group list", "segment list", "status"} {
-		checkErrorLine(t, runLine(t, address, line+" -g alph", ExitFailed).stderr, "group alph not found; did you mean alpha?")
+		checkErrorLine(t, runLine(t, address, line+" -g alph", exit.Failed).stderr, "group alph not found; did you mean alpha?")
 	}
-	checkErrorLine(t, runLine(t, address, "node list --sort age", ExitUsage).stderr, `"age"`, "node_id, group")
-	if got := runLine(t, address, "group list --sort -group -o json", ExitDone).stdout; strings.Index(got, "delta") > strings.Index(got, "alpha") {
+	checkErrorLine(t, runLine(t, address, "node list --sort age", exit.Usage).stderr, `"age"`, "node_id, group")
+	if got := runLine(t, address, "group list --sort -group -o json", exit.Done).stdout; strings.Index(got, "delta") > strings.Index(got, "alpha") {
 		t.Errorf("the document is not sorted:\n%s", got)
 	}
-	wantParts(t, runLine(t, address, "link list -a -o wide", ExitDone).stdout, "MESSAGE", "refused", "2026-09-21T")
+	wantParts(t, runLine(t, address, "link list -a -o wide", exit.Done).stdout, "MESSAGE", "refused", "2026-09-21T")
 }
 
 func TestDocumentsArePlain(t *testing.T) {
 	isolate(t)
 	address := serve(t, &auditor{})
-	wantParts(t, runLine(t, address, "route list -o json", ExitDone).stdout,
+	wantParts(t, runLine(t, address, "route list -o json", exit.Done).stdout,
 		`"last_updated": 1790000000`, `"status": "APPLIED"`, `"name": "org/ns/app/01234567-89ab-cdef-fedc-ba9876543210"`)
-	wantParts(t, runLine(t, address, "audit list -o yaml", ExitDone).stdout, "time_unix_nanos: 2000000000000000000\n")
+	wantParts(t, runLine(t, address, "audit list -o yaml", exit.Done).stdout, "time_unix_nanos: 2000000000000000000\n")
 }
 
 // crowded is a large fleet with which everything is wrong.
@@ -117,23 +119,23 @@ func (*crowded) Convergence(_ context.Context, request *slimcppb.ConvergenceRequ
 func TestStatusGroupsEqualCauses(t *testing.T) {
 	isolate(t)
 	address := serve(t, &crowded{})
-	got := runLine(t, address, "status", ExitNotConverged)
+	got := runLine(t, address, "status", exit.NotConverged)
 	if lines := strings.Count(got.stdout+got.stderr, "\n"); lines >= 30 {
 		t.Errorf("%d lines:\n%s", lines, got.stdout)
 	}
 	wantParts(t, got.stdout, "  broken [NODE_SILENT]\n  broken [NODE_SILENT]\n", "  17 like this: broken [LINK_FAILED]\n", "--verbose")
-	if all := runLine(t, address, "status -v", ExitNotConverged).stdout; strings.Count(all, "  broken [LINK_FAILED]\n") != 17 {
+	if all := runLine(t, address, "status -v", exit.NotConverged).stdout; strings.Count(all, "  broken [LINK_FAILED]\n") != 17 {
 		t.Errorf("--verbose:\n%s", all)
 	}
-	wantParts(t, runLine(t, address, "status -o yaml", ExitNotConverged).stdout, "reason: LINK_FAILED\n", "count: 17\n")
-	wantParts(t, runLine(t, address, "status -o name", ExitNotConverged).stdout, "\nLINK_FAILED\n")
+	wantParts(t, runLine(t, address, "status -o yaml", exit.NotConverged).stdout, "reason: LINK_FAILED\n", "count: 17\n")
+	wantParts(t, runLine(t, address, "status -o name", exit.NotConverged).stdout, "\nLINK_FAILED\n")
 }
 
 func TestListsAreSummarised(t *testing.T) {
 	isolate(t)
 	address := serve(t, &crowded{})
-	wantParts(t, runLine(t, address, "group list", ExitDone).stdout, "g100/node-2 and 97 more")
-	all := runLine(t, address, "group list --verbose --sort group", ExitDone).stdout
+	wantParts(t, runLine(t, address, "group list", exit.Done).stdout, "g100/node-2 and 97 more")
+	all := runLine(t, address, "group list --verbose --sort group", exit.Done).stdout
 	if strings.Count(all, "/node-") != 120 || widestLine(all) > 100 || strings.LastIndex(all, "g20") > strings.Index(all, "g100") {
 		t.Errorf("want all nodes in short lines, those of g20 first:\n%s", all)
 	}
@@ -144,7 +146,7 @@ func TestListsAreSummarised(t *testing.T) {
 }
 
 func widestLine(text string) int {
-	return slices.Max(mapSlice(strings.Split(text, "\n"), utf8.RuneCountInString))
+	return slices.Max(xslices.Map(strings.Split(text, "\n"), utf8.RuneCountInString))
 }
 
 func TestLongValuesAreShortened(t *testing.T) {
@@ -152,12 +154,12 @@ func TestLongValuesAreShortened(t *testing.T) {
 	long := "begin" + strings.Repeat("é", 240) + "end"
 	address := serve(t, &hostile{name: long})
 	for _, line := range []string{"node list", "link list -a", "route list -a", "route list -n a", "group list", "segment list"} {
-		table := runLine(t, address, line, ExitDone).stdout
+		table := runLine(t, address, line, exit.Done).stdout
 		if widestLine(table) > 100 {
 			t.Errorf("%s: a line has %d columns", line, widestLine(table))
 		}
 		wantParts(t, table, "beginé", "é…é", "éend", "-o wide")
-		wantParts(t, runLine(t, address, line+" -o wide", ExitDone).stdout, long)
+		wantParts(t, runLine(t, address, line+" -o wide", exit.Done).stdout, long)
 	}
 }
 
@@ -165,7 +167,7 @@ func TestNodeListWarnsOfDuplicateIDs(t *testing.T) {
 	isolate(t)
 	server := &crowded{}
 	server.earlier = true // Only upstream's list has the ids in its trailer.
-	got := runLine(t, serve(t, server), "node list -o json", ExitDone)
+	got := runLine(t, serve(t, server), "node list -o json", exit.Done)
 	wantParts(t, got.stderr, `Warning: two processes use the id gamma/g\x1b;`)
 	if !json.Valid([]byte(got.stdout)) {
 		t.Errorf("the warning spoils the document:\n%s", got.stdout)
@@ -174,7 +176,7 @@ func TestNodeListWarnsOfDuplicateIDs(t *testing.T) {
 
 func TestCompletion(t *testing.T) {
 	isolate(t)
-	runLine(t, "", "context add prod --server "+serve(t, &stub{}), ExitDone)
+	runLine(t, "", "context add prod --server "+serve(t, &stub{}), exit.Done)
 	for line, want := range map[string]string{
 		"connection list -n a":               "alpha/gateway-1",
 		"link list --target b":               "beta/b",

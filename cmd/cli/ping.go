@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -32,10 +34,10 @@ func pingCommand(c *Client, printer *Printer) *cobra.Command {
 		Long: "Send real messages between two groups or nodes. At each end a sidecar acts as an application of its node for a moment. " +
 			"The messages obey segments and rules for names.\n\n" +
 			"Exit codes: 0 all were answered, 1 no answer or a node cannot take part, 2 usage, 4 a message was lost.",
-		Args: namedArgs("FROM TO"), ValidArgsFunction: completeArgs(groupNames(c), groupNames(c)),
+		Args: cmdline.NamedArgs("FROM TO"), ValidArgsFunction: completeArgs(groupNames(c), groupNames(c)),
 		RunE: func(command *cobra.Command, args []string) error {
 			if request.From, request.To = args[0], args[1]; len(names) > 2 || request.Count == 0 {
-				return usageErrorf("accepted are one or two of --name, and a --count from 1 to 100")
+				return exit.UsageErrorf("accepted are one or two of --name, and a --count from 1 to 100")
 			}
 			if len(names) > 0 {
 				request.FromName, request.ToName = names[0], names[len(names)-1]
@@ -46,7 +48,7 @@ func pingCommand(c *Client, printer *Printer) *cobra.Command {
 	command.Flags().StringArrayVar(&names, "name", nil, "the `name` of both applications; given twice, that at FROM and that at TO (default GROUP/slim-cp/ping)")
 	command.Flags().Uint32Var(&request.Count, "count", 10, "how many messages are sent, 20 a second")
 	p.verbose.define(command, "if messages are lost, also list each step in both directions")
-	completeFlag(command, "name", cobra.NoFileCompletions)
+	cmdline.CompleteFlag(command, "name", cobra.NoFileCompletions)
 	return command
 }
 
@@ -71,5 +73,5 @@ func (p *pinger) run(command *cobra.Command, request *slimcppb.PingRequest) erro
 	if err := p.printer.Verdict(command, lost == 0, heading, lines, answer); err != nil || lost == 0 {
 		return err
 	}
-	return notConverged(fmt.Sprintf("%d of %d messages were lost", lost, answer.GetSent()))
+	return exit.NotConvergedError(fmt.Sprintf("%d of %d messages were lost", lost, answer.GetSent()))
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -19,11 +20,11 @@ func TestApplyRefusesWhatIsNoFleetConfiguration(t *testing.T) {
 		`{"topology": null, "limits": null}`,                   // jq writes this for fields that its input lacks.
 		"tracing: {log_level: info}\nservices: {slim/0: {}}\n", // This is a node's file.
 	} {
-		if got := runWith(t, text, Options{Dialect: SlimCP}, "topology", "apply", "-", "--force", "--server", address); got.code == ExitDone || s.calls() > 0 {
+		if got := runWith(t, text, Options{Dialect: SlimCP}, "topology", "apply", "-", "--force", "--server", address); got.code == exit.Done || s.calls() > 0 {
 			t.Errorf("%q: exit code %d after %d calls: %s", text, got.code, s.calls(), got.stderr)
 		}
 	}
-	if got := runWith(t, "topology: {}", Options{Dialect: SlimCP}, "topology", "apply", "-", "--server", address); got.code != ExitDone {
+	if got := runWith(t, "topology: {}", Options{Dialect: SlimCP}, "topology", "apply", "-", "--server", address); got.code != exit.Done {
 		t.Error(got.stderr)
 	}
 }
@@ -43,9 +44,9 @@ func TestApplyDependsOnTheIndexThatWasRead(t *testing.T) {
 		return runWith(t, "topology: {}", Options{Dialect: SlimCP}, strings.Fields("topology apply - --server "+address+" "+flags)...)
 	}
 	for _, flags := range []string{"--if-index 6", "--if-index 6 --dry-run", "--if-index 0"} {
-		wantOutcome(t, apply(flags), ExitFailed, "is of index 7")
+		wantOutcome(t, apply(flags), exit.Failed, "is of index 7")
 	}
-	wantOutcome(t, apply("--if-index 7"), ExitDone)
+	wantOutcome(t, apply("--if-index 7"), exit.Done)
 	// Another change may come between the reading and this one, so the cluster must check it too.
 	if request, _ := s.lastRequest().(*slimcppb.ApplyFleetConfigRequest); request.GetIfIndex() != 7 || s.calls() != 1 {
 		t.Errorf("%d calls, and the last has %v", s.calls(), request)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 )
 
 // printable escapes characters that are invisible or change how other text is shown: control
@@ -35,13 +37,13 @@ func isHidden(r rune) bool {
 
 // printableLines applies printable to each line of a text, and keeps the line breaks.
 func printableLines(text string) string {
-	return strings.Join(mapSlice(strings.Split(text, "\n"), printable), "\n")
+	return strings.Join(xslices.Map(strings.Split(text, "\n"), printable), "\n")
 }
 
 // oneLine joins the lines of a text; servers and parsers may send several.
 func oneLine(text string) string {
 	lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
-	return strings.Join(mapSlice(mapSlice(lines, strings.TrimSpace), printable), " ")
+	return strings.Join(xslices.Map(xslices.Map(lines, strings.TrimSpace), printable), " ")
 }
 
 // indented returns a heading followed by indented lines, all made printable.

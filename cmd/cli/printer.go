@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 )
 
 // Style is the look of a program's tables and sentences.
@@ -45,7 +47,7 @@ func (p *Printer) DisplayText(out io.Writer, text string) string {
 	case terminalOf(out) != nil:
 		return fitLines(text)
 	}
-	return strings.Join(mapSlice(strings.Split(text, "\n"), abbreviate), "\n")
+	return strings.Join(xslices.Map(strings.Split(text, "\n"), abbreviate), "\n")
 }
 
 // Message writes a response of the control plane in the format of --output: as the given text, as a document,

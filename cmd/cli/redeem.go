@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -41,7 +42,7 @@ func (j *groupJoin) redeem(ctx context.Context, line *slimcppb.InvitationLine) (
 	case codes.Unimplemented, codes.PermissionDenied, codes.Unauthenticated:
 		return false, errors.New(failed + ": the invitation's address must be that of a southbound listener without client_ca or auth")
 	case codes.Aborted, codes.DeadlineExceeded, codes.Canceled:
-		return false, &exitError{ExitUnknownOutcome, errors.New(failed + " (run the same command again)")}
+		return false, exit.WithCode(exit.UnknownOutcome, errors.New(failed+" (run the same command again)"))
 	}
 	if dial.ReadCallFailure(err).UnknownAuthority { // An untrusted certificate would fail again, so do not suggest a retry.
 		return false, errors.New(failed + ": " + untrustedAdvice(line))

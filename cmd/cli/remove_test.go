@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -31,7 +32,7 @@ func TestRemoveSendsTheID(t *testing.T) {
 				return handler(ctx, request)
 			}))
 			got := run(t, Options{}, "cluster", "remove", given, "--server", address)
-			if got.code != ExitDone || !slices.Equal(asked, []string{want, want}) {
+			if got.code != exit.Done || !slices.Equal(asked, []string{want, want}) {
 				t.Errorf("exit code %d after %q, want %s: %s", got.code, asked, want, got.stderr)
 			}
 		})
@@ -48,7 +49,7 @@ func TestUnknownRemovalNamesTheID(t *testing.T) {
 		return handler(ctx, request)
 	}))
 	got := run(t, Options{}, "cluster", "remove", "cp-3", "--server", address)
-	if got.code != ExitUnknownOutcome || !strings.Contains(got.stderr, "cp-3-00000003") {
+	if got.code != exit.UnknownOutcome || !strings.Contains(got.stderr, "cp-3-00000003") {
 		t.Errorf("exit code %d: %s", got.code, got.stderr)
 	}
 }

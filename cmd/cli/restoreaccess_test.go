@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -40,7 +41,7 @@ func TestRestoreWarnsOfALostGuard(t *testing.T) {
 		"may differ from the snapshot's":                                   status.Error(codes.Internal, "broken"),
 	} {
 		server := serve(t, guardedFleet{&stub{}, readError})
-		wantParts(t, runLine(t, server, "snapshot restore saved --force", ExitDone).stderr, warning, "slim-cp topology apply")
+		wantParts(t, runLine(t, server, "snapshot restore saved --force", exit.Done).stderr, warning, "slim-cp topology apply")
 	}
 }
 
@@ -48,8 +49,8 @@ func TestDryRunPredictsThatALostGuardNeedsForce(t *testing.T) {
 	isolate(t)
 	writeFile(t, "saved", string(savedState(t)))
 	server := serve(t, &stub{snapshot: stateOf(t, "c1", fleetWithGuard())})
-	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run", ExitFailed).stderr, "needs --force", "removes the guard")
-	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run --force", ExitDone).stderr, "removes the guard", "slim-cp topology apply")
+	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run", exit.Failed).stderr, "needs --force", "removes the guard")
+	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run --force", exit.Done).stderr, "removes the guard", "slim-cp topology apply")
 }
 
 func TestSaveReplacesTheSnapshotOfAnotherClusterOnlyWithForce(t *testing.T) {
@@ -63,9 +64,9 @@ func TestSaveReplacesTheSnapshotOfAnotherClusterOnlyWithForce(t *testing.T) {
 		}
 	}
 	writeFile(t, "saved", string(other))
-	wantParts(t, runLine(t, server, "snapshot save saved", ExitFailed).stderr, "other", "--force")
+	wantParts(t, runLine(t, server, "snapshot save saved", exit.Failed).stderr, "other", "--force")
 	wantFile(other)
-	runLine(t, server, "snapshot save saved --force", ExitDone)
+	runLine(t, server, "snapshot save saved --force", exit.Done)
 	wantFile(own)
-	runLine(t, server, "snapshot save saved", ExitDone)
+	runLine(t, server, "snapshot save saved", exit.Done)
 }

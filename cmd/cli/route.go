@@ -3,6 +3,9 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
@@ -46,13 +49,13 @@ func (l *routeList) command(names filterNames, listAll func(*cobra.Command) erro
 		}
 		for _, name := range []string{names.origin, names.target, "all", groupFlag} {
 			if command.Flags().Changed(name) {
-				return usageErrorf("--%s and --%s exclude each other", nodeIDFlag, name)
+				return exit.UsageErrorf("--%s and --%s exclude each other", nodeIDFlag, name)
 			}
 		}
 		return listNodeRoutes(l.lister, command, l.nodeID)
 	})
 	list.Flags().StringVarP(&l.nodeID, nodeIDFlag, "n", "", "ask this node for its own table")
-	completeFlag(list, nodeIDFlag, completeWith(nodeNames(l.client)))
+	cmdline.CompleteFlag(list, nodeIDFlag, completeWith(nodeNames(l.client)))
 	l.filter.define(list, l.client, names)
 	return list
 }
@@ -70,7 +73,7 @@ func listNodeRoutes(l *lister, command *cobra.Command, nodeID string) error {
 	for _, route := range routes {
 		name := nameText(route.GetName(), absent)
 		if added := list.add(route, name, absent, absent, absent); len(route.GetConnections()) > 0 {
-			added.rows = mapSlice(route.GetConnections(), func(connection *controllerpb.ConnectionEntry) []string {
+			added.rows = xslices.Map(route.GetConnections(), func(connection *controllerpb.ConnectionEntry) []string {
 				return []string{name, connectionType(connection.GetConnectionType()), connectionEndpoint(connection), l.printer.OptionalCell(optionalText(connection.LinkId))}
 			})
 		}

@@ -8,6 +8,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -19,7 +21,7 @@ type rowStub struct {
 }
 
 func sendAll[T any](stream grpc.ServerStreamingServer[T], all ...*T) error {
-	return errors.Join(mapSlice(all, stream.Send)...)
+	return errors.Join(xslices.Map(all, stream.Send)...)
 }
 
 func (*rowStub) ListNodeRows(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[slimcppb.NodeRow]) error {
@@ -71,7 +73,7 @@ func TestListsShowTheirRows(t *testing.T) {
 		"link list -o name --all --group new":   {"new"},
 		"link list -o name --all --group hub":   {"plain idle new busy"},
 	} {
-		got := runLine(t, server, line, ExitDone)
+		got := runLine(t, server, line, exit.Done)
 		wantParts(t, strings.Join(strings.Fields(got.stdout+got.stderr), " "), want...)
 	}
 }
@@ -82,7 +84,7 @@ func TestSlimctlAndProtoJSONHaveOnlyUpstreamsFields(t *testing.T) {
 	server := serve(t, &rowStub{})
 	for _, noun := range []string{"node", "group", "link"} {
 		for _, got := range []outcome{
-			runLine(t, server, noun+" list -o protojson", ExitDone), run(t, Options{Dialect: Slimctl, Server: server}, "controller", noun, "list", "--output", "json"),
+			runLine(t, server, noun+" list -o protojson", exit.Done), run(t, Options{Dialect: Slimctl, Server: server}, "controller", noun, "list", "--output", "json"),
 		} {
 			if got.stdout == "" || strings.Contains(got.stdout, `"state"`) {
 				t.Errorf("%s: %+v", noun, got)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
@@ -63,11 +64,11 @@ func (l *segmentList) run(command *cobra.Command) error {
 		return err
 	}
 	if l.group.name != "" {
-		segments = filterSlice(segments, func(segment *controlplanepb.SegmentEntry) bool {
+		segments = xslices.Filter(segments, func(segment *controlplanepb.SegmentEntry) bool {
 			return slices.Contains(segment.GetDomains(), l.group.name)
 		})
 		for _, segment := range segments {
-			segment.Edges = filterSlice(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) bool {
+			segment.Edges = xslices.Filter(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) bool {
 				return edge.GetDomainA() == l.group.name || edge.GetDomainB() == l.group.name
 			})
 		}
@@ -76,7 +77,7 @@ func (l *segmentList) run(command *cobra.Command) error {
 	list.heading = countText(len(segments), "segment")
 	for _, segment := range segments {
 		groups := segment.GetDomains()
-		edges := mapSlice(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) string { return pairText(edge.GetDomainA(), edge.GetDomainB()) })
+		edges := xslices.Map(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) string { return pairText(edge.GetDomainA(), edge.GetDomainB()) })
 		var entry any = segment
 		if l.hasCountKeys {
 			entry = extended{segment, map[string]any{"group_count": len(groups), "link_count": len(edges)}}

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
@@ -125,6 +127,6 @@ func checkSingleServer(command *cobra.Command, endpoints []endpoint) error {
 	if _, one := command.Annotations[singleServerAnnotation]; !one || len(endpoints) == 1 {
 		return nil
 	}
-	addresses := mapSlice(endpoints, func(each endpoint) string { return each.Address })
-	return usageErrorf("%q is about the replica that is asked: name one instead of %s", command.CommandPath(), strings.Join(addresses, ","))
+	addresses := xslices.Map(endpoints, func(each endpoint) string { return each.Address })
+	return exit.UsageErrorf("%q is about the replica that is asked: name one instead of %s", command.CommandPath(), strings.Join(addresses, ","))
 }

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/must"
@@ -92,7 +93,7 @@ func TestServersAreAskedRoundRobin(t *testing.T) {
 				if strings.HasPrefix(line, "status") {
 					calls += notesCall
 				}
-				if got.code != ExitDone || got.stderr != "" || second.calls() != calls || third.calls() != 0 {
+				if got.code != exit.Done || got.stderr != "" || second.calls() != calls || third.calls() != 0 {
 					t.Errorf("exit code %d, stderr %q, %d and %d calls", got.code, got.stderr, second.calls(), third.calls())
 				}
 			})
@@ -105,7 +106,7 @@ func TestAWaitStaysWithWhoAnswers(t *testing.T) {
 	isolate(t)
 	first, second := &stub{fail: status.Error(codes.Unavailable, "no leader")}, &stub{unconverged: 2}
 	got := run(t, Options{}, "status", "--wait", "--server", serve(t, first)+","+serve(t, second))
-	if got.code != ExitDone || first.calls() != 1 || second.calls() != 3+notesCall {
+	if got.code != exit.Done || first.calls() != 1 || second.calls() != 3+notesCall {
 		t.Errorf("exit code %d, %d and %d calls", got.code, first.calls(), second.calls())
 	}
 }
@@ -116,16 +117,16 @@ func TestServersInEnvironmentAndFile(t *testing.T) {
 	server := &stub{}
 	list := deadAddress(t) + "," + serve(t, server)
 	t.Setenv("SLIM_CP_SERVER", list)
-	if got := run(t, Options{}, "node", "list"); got.code != ExitDone {
+	if got := run(t, Options{}, "node", "list"); got.code != exit.Done {
 		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
 	}
 	t.Setenv("SLIMCTL_COMMON_OPTS_SERVER", list)
-	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.code != ExitDone {
+	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.code != exit.Done {
 		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
 	}
 	t.Setenv("SLIMCTL_COMMON_OPTS_SERVER", "")
 	writeFile(t, "config.yaml", "{endpoint: '"+list+"', tls: {insecure: true}}")
-	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.code != ExitDone {
+	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.code != exit.Done {
 		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
 	}
 	if server.calls() != 3 {
@@ -156,7 +157,7 @@ func TestSeveralSchemes(t *testing.T) {
 func TestUnixSocket(t *testing.T) {
 	isolate(t)
 	server := &stub{}
-	if got := run(t, Options{}, "node", "list", "--server", serveUnix(t, server)); got.code != ExitDone || server.calls() != 1 {
+	if got := run(t, Options{}, "node", "list", "--server", serveUnix(t, server)); got.code != exit.Done || server.calls() != 1 {
 		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
 	}
 }
@@ -167,7 +168,7 @@ func TestARefusalIsAnAnswer(t *testing.T) {
 	first := serve(t, &stub{fail: status.Error(codes.NotFound, "no such thing")})
 	second := &stub{}
 	got := run(t, Options{}, "node", "list", "--server", first+","+serve(t, second))
-	if got.code != ExitFailed || second.calls() != 0 {
+	if got.code != exit.Failed || second.calls() != 0 {
 		t.Errorf("exit code %d, %d calls", got.code, second.calls())
 	}
 	checkErrorLine(t, got.stderr, "list nodes at "+first+": NOT_FOUND: no such thing\n")
@@ -178,7 +179,7 @@ func TestNoServerIsAvailable(t *testing.T) {
 	isolate(t)
 	dead, leaderless := deadAddress(t), noLeader(t)
 	got := run(t, Options{}, "node", "list", "--server", dead+","+leaderless)
-	if got.code != ExitFailed {
+	if got.code != exit.Failed {
 		t.Errorf("exit code %d", got.code)
 	}
 	checkErrorLine(t, got.stderr, "list nodes at "+dead+": UNAVAILABLE", "refused", " at "+leaderless+": UNAVAILABLE: no leader; with --stale this command needs no leader\n")
@@ -201,7 +202,7 @@ func TestAChangeKeepsItsID(t *testing.T) {
 	})
 	first, second := &stub{fail: status.Error(codes.Unavailable, "no leader")}, &stub{}
 	got := run(t, Options{}, "segment", "add", "x", "--server", serve(t, first, note)+","+serve(t, second, note))
-	if got.code != ExitDone || first.calls() == 0 || second.calls() != 1 || len(ids) != 1 {
+	if got.code != exit.Done || first.calls() == 0 || second.calls() != 1 || len(ids) != 1 {
 		t.Errorf("exit code %d, stderr %q, %d and %d calls under the ids %v", got.code, got.stderr, first.calls(), second.calls(), ids)
 	}
 }
@@ -214,7 +215,7 @@ func TestAChangeThatIsLeftOpenStaysOpen(t *testing.T) {
 	address, stop := serveUntil(t, server)
 	server.during = func() { go stop() }
 	got := run(t, Options{}, "segment", "add", "x", "--server", address+","+noLeader(t))
-	if got.code != ExitUnknownOutcome {
+	if got.code != exit.UnknownOutcome {
 		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
 	}
 }
@@ -225,11 +226,11 @@ func TestARestoreIsSentOnce(t *testing.T) {
 	writeFile(t, "state", string(savedState(t)))
 	first, second := &stub{fail: status.Error(codes.Unavailable, "no leader")}, &stub{}
 	got := run(t, Options{}, "snapshot", "restore", "state", "--server", serve(t, first)+","+serve(t, second))
-	if got.code == ExitDone || second.calls() != 0 {
+	if got.code == exit.Done || second.calls() != 0 {
 		t.Errorf("exit code %d, stderr %q, %d calls", got.code, got.stderr, second.calls())
 	}
 	got = run(t, Options{}, "snapshot", "restore", "state", "--server", deadAddress(t)+","+serve(t, second))
-	if got.code != ExitDone || second.calls() != 1 {
+	if got.code != exit.Done || second.calls() != 1 {
 		t.Errorf("exit code %d, stderr %q, %d calls", got.code, got.stderr, second.calls())
 	}
 }
@@ -239,11 +240,11 @@ func TestASaveIsNotBegunTwice(t *testing.T) {
 	isolate(t)
 	state := savedState(t)
 	got := run(t, Options{}, "snapshot", "save", "-", "--server", serve(t, &halfSaved{state: state})+","+serve(t, &stub{snapshot: state}))
-	if got.code != ExitFailed || len(got.stdout) >= len(state) {
+	if got.code != exit.Failed || len(got.stdout) >= len(state) {
 		t.Errorf("exit code %d, %d bytes of %d", got.code, len(got.stdout), len(state))
 	}
 	got = run(t, Options{}, "snapshot", "save", "-", "--server", noLeader(t)+","+serve(t, &stub{snapshot: state}))
-	if got.code != ExitDone || got.stdout != string(state) {
+	if got.code != exit.Done || got.stdout != string(state) {
 		t.Errorf("exit code %d, stderr %q, %d bytes of %d", got.code, got.stderr, len(got.stdout), len(state))
 	}
 }

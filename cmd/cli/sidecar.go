@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/sidecar/process"
@@ -55,7 +56,7 @@ func newStepAsideCommand() *cobra.Command {
 		RunE: func(command *cobra.Command, _ []string) error {
 			outcome, err := process.StepAside(command.Context(), dir)
 			if errors.As(err, new(process.StepAsideTimeoutError)) {
-				return &exitError{ExitNotConverged, err}
+				return exit.WithCode(exit.NotConverged, err)
 			}
 			if err == nil {
 				_, err = fmt.Fprintln(command.OutOrStdout(), printable(outcome))
@@ -73,7 +74,7 @@ func runSidecar(command *cobra.Command, flags process.Flags, version string) err
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 	settings, err := process.Load(command.Context(), flags, command.ErrOrStderr())
 	if errors.As(err, new(process.UsageError)) {
-		return &exitError{ExitUsage, err}
+		return exit.WithCode(exit.Usage, err)
 	}
 	if err != nil {
 		return err

@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 )
 
 func TestConfigCheckKnowsASidecarsFile(t *testing.T) {
@@ -13,23 +15,23 @@ func TestConfigCheckKnowsASidecarsFile(t *testing.T) {
 		file, want string
 		code       int
 	}{
-		{good, "is valid as a sidecar's file", ExitDone},
-		{"controller: {endpoint: '127.0.0.1:1'}", "give --dir", ExitDone},
-		{"dir: d", "give --server", ExitDone},
-		{good + "log_levl: info", "s.yaml:3: log_levl: unknown key; did you mean log_level?", ExitFailed},
-		{good + "listen: 0.0.0.0:1", "a loopback address", ExitFailed},
-		{good + "admin: 46361", "admin: ", ExitFailed},
-		{"dir: d\ncontroller: {endpoint: '::1:2'}", "brackets", ExitFailed},
-		{good + secret + "links: {mtls: true}", "is valid", ExitDone},
-		{good + "links: {mtls: true}", "links: mtls needs auth", ExitFailed},
-		{good + secret + "links: {mtls: true, ca_file: s.yaml}", "links: ca_file: ", ExitFailed},
+		{good, "is valid as a sidecar's file", exit.Done},
+		{"controller: {endpoint: '127.0.0.1:1'}", "give --dir", exit.Done},
+		{"dir: d", "give --server", exit.Done},
+		{good + "log_levl: info", "s.yaml:3: log_levl: unknown key; did you mean log_level?", exit.Failed},
+		{good + "listen: 0.0.0.0:1", "a loopback address", exit.Failed},
+		{good + "admin: 46361", "admin: ", exit.Failed},
+		{"dir: d\ncontroller: {endpoint: '::1:2'}", "brackets", exit.Failed},
+		{good + secret + "links: {mtls: true}", "is valid", exit.Done},
+		{good + "links: {mtls: true}", "links: mtls needs auth", exit.Failed},
+		{good + secret + "links: {mtls: true, ca_file: s.yaml}", "links: ca_file: ", exit.Failed},
 	} {
 		writeFile(t, "s.yaml", c.file)
 		if got := run(t, Options{}, "config", "check", "s.yaml"); got.code != c.code || !strings.Contains(got.stdout, c.want) {
 			t.Errorf("%s\nwant %q, got %+v", c.file, c.want, got)
 		}
 	}
-	if got := runWith(t, good, Options{}, "config", "check", "-", "--strict"); got.code != ExitDone {
+	if got := runWith(t, good, Options{}, "config", "check", "-", "--strict"); got.code != exit.Done {
 		t.Errorf("from standard input: %+v", got)
 	}
 }

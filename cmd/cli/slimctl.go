@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/fsm"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/southbound/linkkey"
@@ -67,7 +68,7 @@ func removeUpstreamGroup(c *Client, printer *Printer, command *cobra.Command, wo
 	}
 	request := &controlplanepb.RemoveDomainRequest{DomainName: name}
 	err = submitAndPrint(c, printer, command, action, request, word.remove, removedText(word, name), name)
-	if err == nil && !slices.Contains(mapSlice(before, (*controlplanepb.DomainEntry).GetDomainName), name) {
+	if err == nil && !slices.Contains(xslices.Map(before, (*controlplanepb.DomainEntry).GetDomainName), name) {
 		warn(command, word.singular+" '"+printable(name)+"' was not there")
 	}
 	return err

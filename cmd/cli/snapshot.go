@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -32,7 +33,7 @@ func snapshotInspectCommand(c *Client, printer *Printer) *cobra.Command {
 		Short: "Check a saved state and say what it holds",
 		Long: "Check a saved state as a restore does, and say what it holds, or all that is wrong with it. " +
 			"It asks no control plane, so it does not check what a restore compares with the cluster. " + sourceHelp,
-		Args: namedArgs("FILE"),
+		Args: cmdline.NamedArgs("FILE"),
 		RunE: func(command *cobra.Command, args []string) error {
 			file, err := openSnapshot(c, command, args[0])
 			if err == nil {

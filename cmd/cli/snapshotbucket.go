@@ -11,6 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/blocking"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/server/backup/bucket"
@@ -49,7 +52,7 @@ func storageSettings(ctx context.Context, command *cobra.Command) (settings conf
 	case "host", "path":
 		settings.Addressing = addressing
 	default:
-		return settings, usageErrorf("--%s %q: accepted: host, path", addressingFlag, addressing)
+		return settings, exit.UsageErrorf("--%s %q: accepted: host, path", addressingFlag, addressing)
 	}
 	return settings, nil
 }
@@ -62,10 +65,10 @@ func snapshotListCommand(c *Client, printer *Printer) *cobra.Command {
 		Short: "List the snapshots that replicas have uploaded",
 		Long: "List the snapshots that replicas have uploaded to s3://BUCKET/PATH, in the order in which they were stored. " +
 			"It asks no control plane. " + bucketHelp,
-		Args: namedArgs("URL"),
+		Args: cmdline.NamedArgs("URL"),
 		RunE: func(command *cobra.Command, args []string) error {
 			if !bucket.IsURL(args[0]) {
-				return usageErrorf("%q is no place in a bucket: accepted: s3://BUCKET/PATH", args[0])
+				return exit.UsageErrorf("%q is no place in a bucket: accepted: s3://BUCKET/PATH", args[0])
 			}
 			return withStorage(c, command, args[0], func(ctx context.Context, storage *bucket.Storage) error {
 				objects, err := storage.List(ctx, args[0], withVersions)
@@ -123,11 +126,11 @@ func withStorage(c *Client, command *cobra.Command, url string, use func(context
 		return err
 	}
 	var storage *bucket.Storage
-	err = runOrAbandon(ctx, func() (err error) { // No context ends the read of a profile, or the wait for an MFA code.
+	err = blocking.RunOrAbandon(ctx, func() (err error) { // No context ends the read of a profile, or the wait for an MFA code.
 		storage, err = bucket.Open(ctx, bucket.ForCommand(settings))
 		return err
 	})
-	if errors.Is(err, errBlocked) {
+	if errors.Is(err, blocking.ErrBlocked) {
 		err = errors.New("no credentials: the profile's file or its credential_process has not answered in time")
 	}
 	if err == nil {

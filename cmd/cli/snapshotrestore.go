@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -33,7 +34,7 @@ func snapshotRestoreCommand(c *Client, printer *Printer) *cobra.Command {
 			"Without --force it refuses the file of another cluster, and one that would take the last link of a connected group, " +
 			"or weaken the authentication of nodes, the guard or the rules for names.\n\n" +
 			sourceHelp + " " + longWaitHelp,
-		Args: namedArgs("FILE"),
+		Args: cmdline.NamedArgs("FILE"),
 		RunE: func(command *cobra.Command, args []string) error {
 			file, err := openSnapshot(c, command, args[0])
 			if err != nil {

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/server/backup/bucket"
@@ -38,7 +40,7 @@ func snapshotSaveCommand(c *Client, printer *Printer) *cobra.Command {
 			"FILE may be a pipe, or \"-\" for standard output: that is checked too, so test the exit code. " +
 			"With --stale it saves the replica's own copy, which may be old. That needs no leader, so it can save the state " +
 			"of the last replica. " + longWaitHelp,
-		Args: namedArgs("FILE"),
+		Args: cmdline.NamedArgs("FILE"),
 		RunE: func(command *cobra.Command, args []string) error { return s.run(command, args[0]) },
 	}
 	save.Flags().BoolVar(&s.stale, "stale", false, "save the replica's own copy, which may be old and needs no leader")
@@ -49,12 +51,12 @@ func snapshotSaveCommand(c *Client, printer *Printer) *cobra.Command {
 
 func (s *snapshotSave) run(command *cobra.Command, path string) error {
 	if bucket.IsURL(path) {
-		return usageErrorf("%q is no file: only replicas upload, with cluster.snapshots.s3", path)
+		return exit.UsageErrorf("%q is no file: only replicas upload, with cluster.snapshots.s3", path)
 	}
 	var info fsm.SnapshotInfo
 	toOutput := isStandardOutput(path, command.OutOrStdout())
 	if toOutput && isTerminal(command.OutOrStdout()) {
-		return usageErrorf("a snapshot is binary and holds secrets, so it is not written to a terminal: name a file, or redirect the output")
+		return exit.UsageErrorf("a snapshot is binary and holds secrets, so it is not written to a terminal: name a file, or redirect the output")
 	}
 	err := s.client.Connect(command, defaultLongWait, "save snapshot", func(ctx context.Context, api API) error {
 		ctx, cancel := context.WithCancel(ctx)

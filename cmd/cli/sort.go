@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 )
 
 // sortFlag is the flag that sets ListOptions.SortBy.
@@ -22,7 +24,7 @@ func (l listing) CheckSort(by string) error {
 func (l listing) sortColumn(by string) (column int, descending bool, err error) {
 	name, descending := strings.CutPrefix(by, "-")
 	if column = slices.Index(l.sortKeys(), strings.ToLower(name)); column < 0 && by != "" {
-		err = usageErrorf("--%s %q: accepted are %s", sortFlag, by, strings.Join(l.sortKeys(), ", "))
+		err = exit.UsageErrorf("--%s %q: accepted are %s", sortFlag, by, strings.Join(l.sortKeys(), ", "))
 	}
 	return column, descending, err
 }

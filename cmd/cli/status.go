@@ -10,6 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/internal/text/nearest"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -52,7 +55,7 @@ func statusCommand(c *Client, printer *Printer) *cobra.Command {
 	command.Flags().BoolVar(&s.expected.expectAllNodes, "expect-all", false, "also wait for nodes that have departed")
 	command.Flags().Uint64Var(&s.expected.minNodes, "expect-nodes", 0, "also wait until this `number` of nodes is connected")
 	command.Flags().StringSliceVar(&s.expected.expectedGroups, "expect-groups", nil, "also wait until each of these `groups` has a connected node, and is not held down")
-	completeFlag(command, "expect-groups", completeWith(groupNames(c)))
+	cmdline.CompleteFlag(command, "expect-groups", completeWith(groupNames(c)))
 	addStaleFlag(command)
 	s.group.define(command, c, "leave out the findings about others than this `group`; the verdict is still that of the fleet")
 	s.verbose.define(command, "list every finding, with its history and other possible causes")
@@ -175,7 +178,7 @@ func (s *fleetCheck) run(command *cobra.Command) error {
 	} else if s.wait {
 		problem += fmt.Sprintf(" within %v", limit)
 	}
-	return notConverged(problem)
+	return exit.NotConvergedError(problem)
 }
 
 func (s *fleetCheck) print(command *cobra.Command, answer *slimcppb.ConvergenceResponse, cluster *slimcppb.ClusterStatusResponse, converged bool) error {
@@ -189,7 +192,7 @@ func (s *fleetCheck) print(command *cobra.Command, answer *slimcppb.ConvergenceR
 			return err
 		}
 	}
-	reasons := mapSlice(causes, func(cause *slimcppb.Cause) string { return reasonText(cause.GetReason()) })
+	reasons := xslices.Map(causes, func(cause *slimcppb.Cause) string { return reasonText(cause.GetReason()) })
 	summary := answer.GetSummary()
 	if summary != nil && !s.verbose.isOn(s.printer) {
 		causes = summary.GetCauses()
@@ -199,7 +202,7 @@ func (s *fleetCheck) print(command *cobra.Command, answer *slimcppb.ConvergenceR
 			causes = append(slices.Clip(causes), notes)
 		}
 	}
-	lines := mapSlice(causeLines(causes, s.verbose.isOn(s.printer)), replicaIDsToNames(s.printer, cluster).Replace)
+	lines := xslices.Map(causeLines(causes, s.verbose.isOn(s.printer)), replicaIDsToNames(s.printer, cluster).Replace)
 	if answer.GetBusy() && summary == nil {
 		lines = slices.Insert(lines, 0, "no fault: recent changes are on their way to the nodes, and --wait waits for them")
 	} else if answer.GetConverged() && answer.GetWaitIndex() > 0 {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -27,11 +28,11 @@ func TestStatus(t *testing.T) {
 	server := &stub{unconverged: 1}
 	address := serve(t, server)
 	got := run(t, Options{}, "status", "--server", address)
-	if got.code != ExitNotConverged || got.stdout != missingText {
-		t.Errorf("exit code %d, want %d; stdout\n%s", got.code, ExitNotConverged, got.stdout)
+	if got.code != exit.NotConverged || got.stdout != missingText {
+		t.Errorf("exit code %d, want %d; stdout\n%s", got.code, exit.NotConverged, got.stdout)
 	}
 	checkErrorLine(t, got.stderr, "Error: not converged\n")
-	if got := run(t, Options{}, "status", "--server", address); got.code != ExitDone || got.stdout != convergedText {
+	if got := run(t, Options{}, "status", "--server", address); got.code != exit.Done || got.stdout != convergedText {
 		t.Errorf("exit code %d, stdout\n%s", got.code, got.stdout)
 	}
 }
@@ -62,7 +63,7 @@ func TestStatusWarns(t *testing.T) {
 	isolate(t)
 	server := &stub{warnings: []string{"two processes with one id: a/1"}}
 	got := run(t, Options{}, "status", "--server", serve(t, server))
-	if want := convergedText + "  warning: two processes with one id: a/1\n"; got.code != ExitDone || got.stdout != want {
+	if want := convergedText + "  warning: two processes with one id: a/1\n"; got.code != exit.Done || got.stdout != want {
 		t.Errorf("exit code %d, stdout\n%s", got.code, got.stdout)
 	}
 }
@@ -75,8 +76,8 @@ func TestStatusExpectsAll(t *testing.T) {
 		code   int
 		stderr string
 	}{
-		"status":              {ExitDone, ""},
-		"status --expect-all": {ExitNotConverged, "Error: not all nodes are there: 2 departed\n"},
+		"status":              {exit.Done, ""},
+		"status --expect-all": {exit.NotConverged, "Error: not all nodes are there: 2 departed\n"},
 	} {
 		got := run(t, Options{}, append(strings.Fields(line), "--server", serve(t, &stub{departed: 2}))...)
 		if got.code != c.code || got.stdout != text || got.stderr != c.stderr {
@@ -85,11 +86,11 @@ func TestStatusExpectsAll(t *testing.T) {
 	}
 	server := &stub{departed: 2}
 	got := run(t, Options{}, "status", "--expect-all", "--wait", "--server", serve(t, server))
-	if got.code != ExitDone || got.stdout != convergedText || server.calls() != 3+notesCall {
+	if got.code != exit.Done || got.stdout != convergedText || server.calls() != 3+notesCall {
 		t.Errorf("waiting: exit code %d after %d calls, stdout\n%s", got.code, server.calls(), got.stdout)
 	}
 	got = run(t, Options{}, "status", "--expect-all", "--wait", "--timeout", "1s", "--server", serve(t, &stub{departed: 1 << 40}))
-	if got.code != ExitNotConverged || !strings.HasSuffix(got.stderr, " departed within 1s\n") {
+	if got.code != exit.NotConverged || !strings.HasSuffix(got.stderr, " departed within 1s\n") {
 		t.Errorf("waiting in vain: exit code %d, stderr %q", got.code, got.stderr)
 	}
 }
@@ -98,7 +99,7 @@ func TestStatusWaits(t *testing.T) {
 	isolate(t)
 	server := &stub{unconverged: 3}
 	got := run(t, Options{}, "status", "--wait", "--server", serve(t, server))
-	if got.code != ExitDone || got.stdout != convergedText || server.calls() != 4+notesCall {
+	if got.code != exit.Done || got.stdout != convergedText || server.calls() != 4+notesCall {
 		t.Errorf("exit code %d after %d calls, stdout\n%s", got.code, server.calls(), got.stdout)
 	}
 }
@@ -106,7 +107,7 @@ func TestStatusWaits(t *testing.T) {
 func TestStatusGivesUp(t *testing.T) {
 	isolate(t)
 	got := run(t, Options{}, "status", "--wait", "--timeout", "2s", "--server", serve(t, &stub{unconverged: 1 << 30}))
-	if got.code != ExitNotConverged || got.stdout != missingText {
+	if got.code != exit.NotConverged || got.stdout != missingText {
 		t.Errorf("exit code %d, stdout\n%s", got.code, got.stdout)
 	}
 	checkErrorLine(t, got.stderr, "Error: not converged within 2s\n")
@@ -116,7 +117,7 @@ func TestStatusWaitsForNoErrorThatStays(t *testing.T) {
 	isolate(t)
 	server := &stub{fail: status.Error(codes.Unimplemented, "unknown service")}
 	got := run(t, Options{}, "status", "--wait", "--server", serve(t, server))
-	if got.code != ExitFailed || server.calls() != 1 || !strings.Contains(got.stderr, "UNIMPLEMENTED") {
+	if got.code != exit.Failed || server.calls() != 1 || !strings.Contains(got.stderr, "UNIMPLEMENTED") {
 		t.Errorf("exit code %d after %d calls: %s", got.code, server.calls(), got.stderr)
 	}
 }

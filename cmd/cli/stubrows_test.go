@@ -6,6 +6,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -42,7 +44,7 @@ func (s rowsOfEntries) ListGroupRows(request *controlplanepb.ListDomainsRequest,
 	if err != nil {
 		return err
 	}
-	return sendAll(stream, mapSlice(answer.GetDomains(), func(entry *controlplanepb.DomainEntry) *slimcppb.GroupRow {
+	return sendAll(stream, xslices.Map(answer.GetDomains(), func(entry *controlplanepb.DomainEntry) *slimcppb.GroupRow {
 		count := uint32(len(entry.GetNodes()))
 		return &slimcppb.GroupRow{Entry: entry, State: []string{rows.NoNodes, rows.Connected}[min(count, 1)], NodeCount: count, ConnectedNodes: count}
 	})...)
@@ -53,16 +55,16 @@ func TestCommandsSayWhatAnEarlierReplicaCannotTell(t *testing.T) {
 	isolate(t)
 	server := serve(t, &stub{earlier: true})
 	for _, noun := range []string{"node", "group", "link"} {
-		got := runLine(t, server, noun+" list -o json", ExitDone)
+		got := runLine(t, server, noun+" list -o json", exit.Done)
 		if !strings.Contains(got.stdout, "alpha/gateway-1") || strings.Contains(got.stdout, `"state"`) || !strings.Contains(got.stderr, "earlier version") {
 			t.Errorf("%s: %+v", noun, got)
 		}
 	}
-	wantParts(t, runLine(t, server, "group remove alhpa", ExitDone).stderr, "takes any name")
-	wantNoParts(t, runLine(t, server, "route list", ExitDone).stderr, "earlier version")
+	wantParts(t, runLine(t, server, "group remove alhpa", exit.Done).stderr, "takes any name")
+	wantNoParts(t, runLine(t, server, "route list", exit.Done).stderr, "earlier version")
 }
 
 func TestAChangeQuotesANameAsTyped(t *testing.T) {
 	isolate(t)
-	wantParts(t, runLine(t, serve(t, &stub{}), "segment add a/b/c/NULL_COMPONENT", ExitDone).stdout, "'a/b/c/NULL_COMPONENT'")
+	wantParts(t, runLine(t, serve(t, &stub{}), "segment add a/b/c/NULL_COMPONENT", exit.Done).stdout, "'a/b/c/NULL_COMPONENT'")
 }

@@ -7,6 +7,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 )
 
 const (
@@ -112,7 +114,7 @@ func (e *tableEncoder) printed(text string) printedCell {
 // write prints a heading, a blank line, the column names, a horizontal line and the rows. An empty list
 // gives only the heading and the blank line.
 func (e *tableEncoder) write(out io.Writer, list listing, count int, encoded iter.Seq[[]byte]) error {
-	heading, footer := printableLines(list.heading), strings.Join(mapSlice(list.footer, printable), "\n")
+	heading, footer := printableLines(list.heading), strings.Join(xslices.Map(list.footer, printable), "\n")
 	if e.style.fitToWidth {
 		heading, footer = fitLines(heading), fitLines(footer)
 	}
@@ -120,8 +122,8 @@ func (e *tableEncoder) write(out io.Writer, list listing, count int, encoded ite
 		_, err := io.WriteString(out, heading+"\n\n")
 		return err
 	}
-	shown := filterSlice(e.columns, func(column *tableColumn) bool { return !column.hidden })
-	names := mapSlice(shown, func(column *tableColumn) string { return column.name })
+	shown := xslices.Filter(e.columns, func(column *tableColumn) bool { return !column.hidden })
+	names := xslices.Map(shown, func(column *tableColumn) string { return column.name })
 	widths, cut := e.fitColumns(list, shown)
 	if cut {
 		heading += "\nLong values are shortened; -o wide shows them in full"
@@ -166,7 +168,7 @@ func (e *tableEncoder) cutRow(cells []string, rows string) (_ []string, rest str
 // fitColumns returns the widths of the columns, and whether a word is longer than its column. A table
 // that is too wide first wraps its lists and sentences, and only then cuts names.
 func (e *tableEncoder) fitColumns(list listing, columns []*tableColumn) (widths []int, cut bool) {
-	widths = mapSlice(columns, func(column *tableColumn) int {
+	widths = xslices.Map(columns, func(column *tableColumn) int {
 		switch {
 		case e.style.fitToWidth:
 			return min(column.width, lineWidth)

@@ -15,6 +15,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
@@ -45,7 +47,7 @@ func TestColourIsForTerminals(t *testing.T) {
 	t.Setenv("TERM", "xterm")
 	t.Setenv("NO_COLOR", "")
 	options := Options{Server: serve(t, &stub{})}
-	piped, coloured := runLine(t, options.Server, "node list", ExitDone).stdout, onTerminal(t, options, "node list")
+	piped, coloured := runLine(t, options.Server, "node list", exit.Done).stdout, onTerminal(t, options, "node list")
 	wantParts(t, coloured, "\x1b[32mCONNECTED\x1b[0m", "\x1b[31mDISCONNECTED\x1b[0m")
 	if regexp.MustCompile("\x1b\\[\\d+m").ReplaceAllString(coloured, "") != piped {
 		t.Errorf("colours change the layout:\n%s", coloured)
@@ -79,7 +81,7 @@ func TestProgressIsForTerminals(t *testing.T) {
 		if shown := onTerminal(t, options, c[0]); !regexp.MustCompile(c[1]).MatchString(shown) {
 			t.Errorf("%s shows %q", c[0], shown)
 		}
-		if got := runLine(t, options.Server, c[0], ExitDone); got.stderr != "" {
+		if got := runLine(t, options.Server, c[0], exit.Done); got.stderr != "" {
 			t.Errorf("%s writes to a pipe: %q", c[0], got.stderr)
 		}
 	}
@@ -96,7 +98,7 @@ func TestOnlyATerminalGetsSentencesWrapped(t *testing.T) {
 	isolate(t)
 	t.Setenv("TERM", "xterm")
 	const line = "config explain sessions"
-	longest := func(text string) int { return slices.Max(mapSlice(strings.Split(text, "\n"), runeCount)) }
+	longest := func(text string) int { return slices.Max(xslices.Map(strings.Split(text, "\n"), runeCount)) }
 	shown, piped := onTerminal(t, Options{}, line), run(t, Options{}, strings.Fields(line)...).stdout
 	if longest(shown) > lineWidth || longest(piped) <= lineWidth || !slices.Equal(strings.Fields(shown), strings.Fields(piped)) {
 		t.Errorf("a terminal got\n%s\nand a pipe\n%s", shown, piped)

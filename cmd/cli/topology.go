@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -38,7 +40,7 @@ func topologyCommand(c *Client, printer *Printer) *cobra.Command {
 			"In a fleet with sidecars or invitations, new segments that keep groups apart need the section guard.",
 		RunE: func(command *cobra.Command, _ []string) error {
 			if a.exitCode && !a.dryRun {
-				return usageErrorf("--exit-code needs --dry-run")
+				return exit.UsageErrorf("--exit-code needs --dry-run")
 			}
 			return a.run(command)
 		},
@@ -66,7 +68,7 @@ func showTopology(c *Client, printer *Printer, command *cobra.Command) error {
 		return err
 	}
 	segments := slices.Concat(answer.GetConfig().GetTopology().GetSegments(), answer.GetCommandSegments())
-	return Print(command, answer.GetFile(), printer.Format.document(answer), mapSlice(segments, (*slimcppb.Segment).GetName)...)
+	return Print(command, answer.GetFile(), printer.Format.document(answer), xslices.Map(segments, (*slimcppb.Segment).GetName)...)
 }
 
 // changeLines describes what a new fleet configuration would change: a line for each key that differs,
@@ -75,8 +77,8 @@ func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
 	if len(preview.GetKeys()) == 0 {
 		return preview.GetChanges()
 	}
-	consequences := filterSlice(preview.GetChanges(), func(line string) bool { return !slices.Contains(preview.GetSummaries(), line) })
-	return append(mapSlice(preview.GetKeys(), fleetdoc.FormatChange), consequences...)
+	consequences := xslices.Filter(preview.GetChanges(), func(line string) bool { return !slices.Contains(preview.GetSummaries(), line) })
+	return append(xslices.Map(preview.GetKeys(), fleetdoc.FormatChange), consequences...)
 }
 
 func (a *topologyApply) run(command *cobra.Command) error {
@@ -132,7 +134,7 @@ func (a *topologyApply) preview(command *cobra.Command, wanted *slimcppb.FleetCo
 		err = fmt.Errorf("%s needs --force: %s", a.file, strings.Join(losses, "; "))
 	}
 	if a.exitCode && answer.GetChanged() {
-		err = &exitError{ExitNotConverged, cmp.Or(err, errors.New("the file differs from the active fleet configuration"))}
+		err = exit.WithCode(exit.NotConverged, cmp.Or(err, errors.New("the file differs from the active fleet configuration")))
 	}
 	return answer, err
 }

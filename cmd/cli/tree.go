@@ -5,6 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 )
 
 // Dialect selects the terms and flags of a program: slim-cp's or slimctl's.
@@ -90,7 +92,7 @@ func addConnectionFlags(nouns []*cobra.Command, c *Client, shared *pflag.FlagSet
 	}
 	for _, noun := range nouns {
 		c.AddFlags(noun.PersistentFlags())
-		completeFlag(noun, contextFlag, completeWith(contextNames))
+		cmdline.CompleteFlag(noun, contextFlag, completeWith(contextNames))
 		hideUnusedConnectionFlags(noun)
 	}
 }

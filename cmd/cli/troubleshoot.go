@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/internal/text/nearest"
 	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 )
@@ -32,12 +33,12 @@ func troubleshootCommand() *cobra.Command {
 }
 
 func sectionNames(sections []troubleshooting.Section) []string {
-	return mapSlice(sections, func(section troubleshooting.Section) string { return section.Name })
+	return xslices.Map(sections, func(section troubleshooting.Section) string { return section.Name })
 }
 
 // helpTopics returns the names of all sections, reasons and alerts.
 func helpTopics() []string {
-	return append(sectionNames(troubleshooting.Sections()), mapSlice(troubleshooting.Codes(), func(code troubleshooting.Code) string { return code.Name })...)
+	return append(sectionNames(troubleshooting.Sections()), xslices.Map(troubleshooting.Codes(), func(code troubleshooting.Code) string { return code.Name })...)
 }
 
 func printSectionList(command *cobra.Command, sections []troubleshooting.Section) error {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -25,7 +26,7 @@ func TestEveryFindingNamesACommandThatPrintsItsHelp(t *testing.T) {
 			t.Fatalf("%v is printed as %q", finding.GetReason(), lines)
 		}
 		section, _ := troubleshooting.Find(finding.GetHelp())
-		if got := run(t, Options{}, strings.Fields(line)...); got.code != ExitDone || !strings.HasPrefix(got.stdout, section.Title+"\n\n") {
+		if got := run(t, Options{}, strings.Fields(line)...); got.code != exit.Done || !strings.HasPrefix(got.stdout, section.Title+"\n\n") {
 			t.Errorf("%s prints %s%s", line, got.stdout, got.stderr)
 		}
 	}
@@ -43,7 +44,7 @@ func TestTroubleshootListsItsSectionsAndSuggestsOne(t *testing.T) {
 	wantParts(t, run(t, Options{}, "troubleshoot").stdout, "Nodes and messages:\n  one-agent-does-not-reach-another-agent\n  messages-do-not-arrive\n", "\n  backups-fail\n")
 	wantParts(t, run(t, Options{}, "troubleshoot", "docs/troubleshooting.md#a-hub-is-down", "-o", "json").stdout, `"name": "a-hub-is-down"`, "GROUP_DISCONNECTED")
 	got := run(t, Options{}, "troubleshoot", "hub-is-down")
-	if checkErrorLine(t, got.stderr, "did you mean a-hub-is-down?"); got.code != ExitFailed {
+	if checkErrorLine(t, got.stderr, "did you mean a-hub-is-down?"); got.code != exit.Failed {
 		t.Errorf("exit code %d", got.code)
 	}
 }
@@ -99,7 +100,7 @@ func TestTroubleshootTakesWords(t *testing.T) {
 		"no-such-section": "not found", "": "not found", "#": "not found",
 	} {
 		got := run(t, Options{}, "troubleshoot", query)
-		if checkErrorLine(t, got.stderr, want); got.code != ExitFailed {
+		if checkErrorLine(t, got.stderr, want); got.code != exit.Failed {
 			t.Errorf("%q: exit code %d", query, got.code)
 		}
 	}

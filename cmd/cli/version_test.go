@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 )
 
 func TestVersions(t *testing.T) {
@@ -65,7 +67,7 @@ func TestVersionCommand(t *testing.T) {
 		AddVersion(root, "v1")
 		root.SetOut(&output)
 		root.SetArgs(strings.Fields(word))
-		if code := Execute(t.Context(), root); code != ExitDone || !regexp.MustCompile(want).MatchString(output.String()) {
+		if code := Execute(t.Context(), root); code != exit.Done || !regexp.MustCompile(want).MatchString(output.String()) {
 			t.Errorf("%s: exit code %d, %q", word, code, output.String())
 		}
 	}

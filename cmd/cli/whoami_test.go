@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 )
 
 func TestTokenCommand(t *testing.T) {
@@ -23,7 +26,7 @@ func TestTokenCommand(t *testing.T) {
 		"exec tail -f /dev/null": "deadline exceeded",
 	} {
 		got := run(t, Options{Dialect: SlimCP}, "node", "list", "--server", address, "--timeout", "3s", "--token-command", line)
-		if got.code == ExitDone && s.lastAuthorization() != want || got.code != ExitDone && !strings.Contains(got.stderr, want) {
+		if got.code == exit.Done && s.lastAuthorization() != want || got.code != exit.Done && !strings.Contains(got.stderr, want) {
 			t.Errorf("%s: want %q, got %q and %s", line, want, s.lastAuthorization(), got.stderr)
 		}
 	}
@@ -36,7 +39,7 @@ func TestTokenCommand(t *testing.T) {
 func TestDevClusterAsksNobodyToLogIn(t *testing.T) {
 	isolate(t)
 	ran := filepath.Join(t.TempDir(), "ran")
-	run(t, Options{Dialect: SlimCP}, "context", "add", "sso", "--server", "127.0.0.1:1", "--token-command", "echo a.b.c | tee "+shellWord(ran))
+	run(t, Options{Dialect: SlimCP}, "context", "add", "sso", "--server", "127.0.0.1:1", "--token-command", "echo a.b.c | tee "+cmdline.Quote(ran))
 	port := DevPort(t.Context())
 	if _, err := os.Stat(ran); err == nil || port != 0 {
 		t.Errorf("the program has run, or the port is %d", port)
@@ -48,7 +51,7 @@ func TestFailedLoginIsAnOrdinaryFailure(t *testing.T) {
 	isolate(t)
 	address := serve(t, &stub{})
 	for _, line := range []string{"exit 2", "exit 3", "exit 4", "no-such-login-program 2> /dev/null", "kill $$"} {
-		if got := run(t, Options{}, "link", "add", "a", "b", "--server", address, "--token-command", line); got.code != ExitFailed {
+		if got := run(t, Options{}, "link", "add", "a", "b", "--server", address, "--token-command", line); got.code != exit.Failed {
 			t.Errorf("%s: exit code %d", line, got.code)
 		}
 	}

@@ -9,13 +9,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func TestEventsCanBeFilteredByRefusal(t *testing.T) {
 	isolate(t)
-	runLine(t, serve(t, &fleetStub{text: "x"}), "events --state refused", ExitDone)
+	runLine(t, serve(t, &fleetStub{text: "x"}), "events --state refused", exit.Done)
 }
 
 func TestAFailedDialIsSaidOnce(t *testing.T) {
@@ -23,7 +24,7 @@ func TestAFailedDialIsSaidOnce(t *testing.T) {
 	listener := listen(t)
 	address := listener.Addr().String()
 	_ = listener.Close()
-	got := runLine(t, address, "node list", ExitFailed).stderr
+	got := runLine(t, address, "node list", exit.Failed).stderr
 	if want := "Error: list nodes at " + address + ": UNAVAILABLE: connection refused\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -31,7 +32,7 @@ func TestAFailedDialIsSaidOnce(t *testing.T) {
 
 func TestAnArgumentOfAListIsNoUnknownCommand(t *testing.T) {
 	isolate(t)
-	checkErrorLine(t, runLine(t, serve(t, &fleetStub{}), "name list acme", ExitUsage).stderr, `name list" takes no arguments`)
+	checkErrorLine(t, runLine(t, serve(t, &fleetStub{}), "name list acme", exit.Usage).stderr, `name list" takes no arguments`)
 }
 
 func TestNoLeaderPointsToStale(t *testing.T) {
@@ -56,7 +57,7 @@ func TestNoLeaderPointsToStale(t *testing.T) {
 		}
 		command.SetArgs(append([]string{}, c.args...))
 		command.SetErr(&stderr)
-		if code := Execute(t.Context(), command); code != ExitFailed || strings.Contains(stderr.String(), "--stale") != c.want {
+		if code := Execute(t.Context(), command); code != exit.Failed || strings.Contains(stderr.String(), "--stale") != c.want {
 			t.Errorf("%+v: exit code %d, %q", c, code, stderr.String())
 		}
 	}
@@ -81,11 +82,11 @@ func TestNotesCallAReplicaWhatTheTableCallsIt(t *testing.T) {
 			answer.Replicas = append(answer.Replicas, &slimcppb.ReplicaStatus{ReplicaId: "cp-3-2", Name: "cp-3"})
 		}), nil
 	}})
-	got := runLine(t, server, "cluster status --exit-code", ExitNotConverged)
+	got := runLine(t, server, "cluster status --exit-code", exit.NotConverged)
 	wantParts(t, got.stdout, "\ncp-1: its note\n", "\ncp-3-1: a namesake's note\n", "\ncp-2: it cannot reach cp-1\n")
 	wantParts(t, got.stderr, "replica cp-2 is not healthy")
 	for _, format := range []string{"wide", "json"} {
-		wantParts(t, runLine(t, server, "cluster status -o "+format, ExitDone).stdout, "cp-1-1: its note")
+		wantParts(t, runLine(t, server, "cluster status -o "+format, exit.Done).stdout, "cp-1-1: its note")
 	}
 }
 
@@ -94,9 +95,9 @@ func TestClusterMembersAndListAreItsStatus(t *testing.T) {
 	server := serve(t, &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) {
 		return threeReplicas(func(*slimcppb.ClusterStatusResponse) {}), nil
 	}})
-	want := runLine(t, server, "cluster status", ExitDone).stdout
+	want := runLine(t, server, "cluster status", exit.Done).stdout
 	for _, line := range []string{"cluster members", "cluster list"} {
-		if got := runLine(t, server, line, ExitDone).stdout; got != want {
+		if got := runLine(t, server, line, exit.Done).stdout; got != want {
 			t.Errorf("%s prints %s", line, got)
 		}
 	}

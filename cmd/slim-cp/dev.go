@@ -19,6 +19,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli"
 	"github.com/slim-cp/slim-cp/cmd/cli/dev"
 	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 )
 
 // maxDevGroups is the maximum of --groups. A full mesh of that many groups stays within the default
@@ -221,7 +222,7 @@ func newDevReplica() *cobra.Command {
 				// Exit when standard input closes. Only the parent has the pipe's other end, which the
 				// system closes however the parent dies.
 				_, _ = io.Copy(io.Discard, os.Stdin)
-				os.Exit(cli.ExitFailed)
+				os.Exit(exit.Failed)
 			}()
 			return serve(command.Context(), args[0], command.OutOrStdout(), command.ErrOrStderr())
 		},

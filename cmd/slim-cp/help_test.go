@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/test/rig/help"
 )
 
@@ -47,7 +48,7 @@ func TestJoinAcceptsTheConnectionFlagsThatItsHelpLeavesOut(t *testing.T) {
 		t.Errorf("want --server in:\n%s", text)
 	}
 	text, code := printed(t, "group --context prod join no-invitation --server cp-1:50051 -b alice:password")
-	if code != cli.ExitFailed || !strings.Contains(text, "names no file") {
+	if code != exit.Failed || !strings.Contains(text, "names no file") {
 		t.Errorf("want a complaint about the invitation alone, got exit code %d: %s", code, text)
 	}
 }

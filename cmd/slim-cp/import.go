@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/server/migrate"
 )
 
@@ -28,7 +29,7 @@ func newImport() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			if !dryRun {
-				return &exitError{code: cli.ExitUsage, err: errors.New(`--dry-run is required: "slim-cp serve" does the import`)}
+				return &exitError{code: exit.Usage, err: errors.New(`--dry-run is required: "slim-cp serve" does the import`)}
 			}
 			return previewImport(command, file)
 		},

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 )
 
 func TestMisspelledCommandGetsASuggestion(t *testing.T) {
@@ -18,7 +19,7 @@ func TestMisspelledCommandGetsASuggestion(t *testing.T) {
 		root := newRoot()
 		root.SetErr(&stderr)
 		root.SetArgs(strings.Fields(line))
-		if code := cli.Execute(t.Context(), root); code != cli.ExitUsage || !strings.Contains(stderr.String(), want) {
+		if code := cli.Execute(t.Context(), root); code != exit.Usage || !strings.Contains(stderr.String(), want) {
 			t.Errorf("%s: exit code %d: %s", line, code, &stderr)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 )
 
 func run(t *testing.T, arguments ...string) (stdout, stderr string, code int) {
@@ -24,7 +25,7 @@ func run(t *testing.T, arguments ...string) (stdout, stderr string, code int) {
 
 func TestVersion(t *testing.T) {
 	stdout, _, code := run(t, "version")
-	if code != cli.ExitDone || !strings.HasPrefix(stdout, "slimctl ") || strings.Count(stdout, "\n") != 1 {
+	if code != exit.Done || !strings.HasPrefix(stdout, "slimctl ") || strings.Count(stdout, "\n") != 1 {
 		t.Errorf("exit code %d, stdout %q", code, stdout)
 	}
 }
@@ -38,7 +39,7 @@ func TestControllerSpellings(t *testing.T) {
 		"ctrl --server 127.0.0.1:1 domain ls",
 	} {
 		_, stderr, code := run(t, strings.Fields(line)...)
-		if code != cli.ExitFailed || !strings.Contains(stderr, "127.0.0.1:1: UNAVAILABLE") {
+		if code != exit.Failed || !strings.Contains(stderr, "127.0.0.1:1: UNAVAILABLE") {
 			t.Errorf("%s: exit code %d, stderr %q", line, code, stderr)
 		}
 	}
@@ -46,7 +47,7 @@ func TestControllerSpellings(t *testing.T) {
 
 func TestBareProgramPrintsHelp(t *testing.T) {
 	stdout, _, code := run(t)
-	if code != cli.ExitDone || !strings.Contains(stdout, "controller") {
+	if code != exit.Done || !strings.Contains(stdout, "controller") {
 		t.Errorf("exit code %d, stdout %q", code, stdout)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/server/backup/bucket"
 	"github.com/slim-cp/slim-cp/test/rig/s3stub"
 )
@@ -41,7 +41,7 @@ func (e *ensemble) wantRefusal(line string, texts ...string) {
 	e.t.Helper()
 	_, stderr, code := e.try("b", strings.Fields(line)...)
 	for _, text := range texts {
-		if code != cli.ExitFailed || !strings.Contains(strings.Join(strings.Fields(stderr), " "), text) {
+		if code != exit.Failed || !strings.Contains(strings.Join(strings.Fields(stderr), " "), text) {
 			e.t.Errorf("%s exits with %d, and lacks %q: %s", line, code, text, stderr)
 		}
 	}

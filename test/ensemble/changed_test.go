@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/simulator"
 )
 
@@ -46,7 +46,7 @@ func TestCommandsSayWhetherTheyHaveChangedAnything(t *testing.T) {
 	want(false, "link remove y x")
 	want(true, "segment remove s")
 	for _, line := range []string{"link remove x misspelt", "cluster allow misspelt", "segment remove s", "group remove misspelt", "group allow misspelt", "node allow x/9", "invitation revoke 0123456789ab"} {
-		if _, stderr, code := e.try("b", strings.Fields(line)...); code != cli.ExitFailed || !strings.Contains(stderr, "NOT_FOUND") {
+		if _, stderr, code := e.try("b", strings.Fields(line)...); code != exit.Failed || !strings.Contains(stderr, "NOT_FOUND") {
 			t.Errorf("%s: exit code %d: %s", line, code, stderr)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/test/rig/authority"
@@ -112,7 +112,7 @@ func TestOfSitesThatRedeemAtOnceExactlyOneSucceeds(t *testing.T) {
 			dir, line := filepath.Join(t.TempDir(), "site"), e.via(line, e.address(replica))
 			running.Go(func() {
 				_, stderr, code := e.try("a", joinAt(dir, line, "--no-sidecar")...)
-				if _, err := os.Stat(dir); code == cli.ExitDone {
+				if _, err := os.Stat(dir); code == exit.Done {
 					winners <- dir
 				} else if !strings.Contains(stderr, "the invitation has been used") || err == nil {
 					t.Errorf("the loser keeps its directory, or is told: %s", stderr)
@@ -133,7 +133,7 @@ func TestJoinsInOneDirectoryAtOnceShareTheSecret(t *testing.T) {
 	var running sync.WaitGroup
 	for range 4 {
 		running.Go(func() {
-			if _, stderr, code := e.try("a", joinAt(dir, line)...); code != cli.ExitDone {
+			if _, stderr, code := e.try("a", joinAt(dir, line)...); code != exit.Done {
 				t.Errorf("exit code %d: %s", code, stderr)
 			}
 		})

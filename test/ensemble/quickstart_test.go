@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/simulator"
 )
 
@@ -95,7 +96,7 @@ func (e *ensemble) connected() error {
 func (e *ensemble) operate(name string, arguments ...string) string {
 	e.t.Helper()
 	stdout, stderr, code := e.try(name, arguments...)
-	if code != cli.ExitDone {
+	if code != exit.Done {
 		e.t.Fatalf("slim-cp %s: exit code %d: %s", strings.Join(arguments, " "), code, stderr)
 	}
 	return stdout

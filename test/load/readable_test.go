@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
@@ -53,10 +54,10 @@ func TestLargeFleetStaysReadable(t *testing.T) {
 	if err := errors.Join(fleet.Start(), fleet.WaitRegistered(ctx)); err != nil {
 		t.Fatal(err)
 	}
-	wantShortStatus(t, r.operate(t, "status --wait", cli.ExitDone), "299 of 299 links")
+	wantShortStatus(t, r.operate(t, "status --wait", exit.Done), "299 of 299 links")
 	for _, list := range []string{"node list", "group list", "group list -v", "segment list", "segment list -v", "link list -a", "route list -a"} {
 		widest := 0
-		for line := range strings.SplitSeq(r.operate(t, list, cli.ExitDone), "\n") {
+		for line := range strings.SplitSeq(r.operate(t, list, exit.Done), "\n") {
 			widest = max(widest, utf8.RuneCountInString(line))
 		}
 		if t.Logf("%s: %d columns", list, widest); widest > 100 {
@@ -74,8 +75,8 @@ func TestLargeFleetStaysReadable(t *testing.T) {
 		}
 		return nil
 	})
-	wantShortStatus(t, r.operate(t, "status --expect-all", cli.ExitNotConverged), " like this: group group-1 is down")
-	if all := r.operate(t, "status --expect-all -o wide", cli.ExitNotConverged); strings.Count(all, " [NODE_") != 2100 {
+	wantShortStatus(t, r.operate(t, "status --expect-all", exit.NotConverged), " like this: group group-1 is down")
+	if all := r.operate(t, "status --expect-all -o wide", exit.NotConverged); strings.Count(all, " [NODE_") != 2100 {
 		t.Errorf("-o wide names %d nodes", strings.Count(all, " [NODE_"))
 	}
 	r.wantSmallMetrics(ctx, t)

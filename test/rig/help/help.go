@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/manual"
 )
 
@@ -26,7 +27,7 @@ func (p Program) run(tb testing.TB, args ...string) (string, *cobra.Command) {
 	root.SetOut(&output)
 	root.SetErr(&output)
 	root.SetArgs(args)
-	if code := cli.Execute(tb.Context(), root); code != cli.ExitDone {
+	if code := cli.Execute(tb.Context(), root); code != exit.Done {
 		tb.Fatalf("%v: exit code %d: %s", args, code, &output)
 	}
 	return output.String(), root

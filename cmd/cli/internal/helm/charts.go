@@ -1,14 +1,16 @@
-package cli
+package helm
 
 import (
 	"os"
 	"path/filepath"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 )
 
-// findChart returns the path of a Helm chart that came with this program: in a checkout, or among the
+// FindChart returns the path of a Helm chart that came with this program: in a checkout, or among the
 // installed files. If there is no chart, as after "go install", it returns a placeholder and a sentence
 // that explains the placeholder.
-func findChart(name string) (path, missing string) {
+func FindChart(name string) (path, missing string) {
 	if program, err := os.Executable(); err == nil {
 		for _, folder := range []string{"deploy/helm", "share/doc/slim-cp/deploy/helm"} {
 			path = filepath.Join(program, "..", "..", folder, name)
@@ -20,17 +22,17 @@ func findChart(name string) (path, missing string) {
 	return "CHART", "CHART is the file " + name + "-VERSION.tgz of a release, or deploy/helm/" + name + " in a checkout."
 }
 
-// installCommands returns the shell commands that install or update a Helm release and its Secret. They
+// InstallCommands returns the shell commands that install or update a Helm release and its Secret. They
 // use server-side apply, which keeps no second copy of the keys in an annotation, and leaves an
 // existing namespace unchanged.
-func installCommands(namespace, secretFile, release, chart string, valuesFiles ...string) []string {
-	helm := "helm upgrade --install " + release + " " + shellWord(chart) + " --namespace " + namespace + " --wait"
+func InstallCommands(namespace, secretFile, release, chart string, valuesFiles ...string) []string {
+	helm := "helm upgrade --install " + release + " " + cmdline.Quote(chart) + " --namespace " + namespace + " --wait"
 	for _, file := range valuesFiles {
-		helm += " --values " + shellWord(file)
+		helm += " --values " + cmdline.Quote(file)
 	}
 	return []string{
 		"kubectl create namespace " + namespace + " --dry-run=client -o yaml | kubectl apply --server-side -f -",
-		"kubectl apply --server-side --force-conflicts --namespace " + namespace + " -f " + shellWord(secretFile),
+		"kubectl apply --server-side --force-conflicts --namespace " + namespace + " -f " + cmdline.Quote(secretFile),
 		helm,
 	}
 }

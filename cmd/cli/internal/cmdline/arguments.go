@@ -1,4 +1,4 @@
-package cli
+package cmdline
 
 import (
 	"fmt"
@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// namedArgs returns a validator that accepts one argument for each word of names. Words in brackets are
+// NamedArgs returns a validator that accepts one argument for each word of names. Words in brackets are
 // optional. Its error names the missing argument, and shows no argument's value, which may be a secret.
-func namedArgs(names string) cobra.PositionalArgs {
+func NamedArgs(names string) cobra.PositionalArgs {
 	words := strings.Fields(names)
 	return func(command *cobra.Command, args []string) error {
 		switch {
@@ -20,4 +20,10 @@ func namedArgs(names string) cobra.PositionalArgs {
 		}
 		return nil
 	}
+}
+
+// CompleteFlag registers the shell completion of a flag's values.
+func CompleteFlag(command *cobra.Command, flag string, complete cobra.CompletionFunc) {
+	// Registration fails only if the flag does not exist or already has a completion.
+	_ = command.RegisterFlagCompletionFunc(flag, complete)
 }

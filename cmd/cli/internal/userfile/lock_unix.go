@@ -1,6 +1,6 @@
 //go:build unix
 
-package cli
+package userfile
 
 import (
 	"context"
@@ -14,10 +14,13 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
-// lockFolderOf keeps other commands from changing a file until unlock is called. It locks the file's
+// lockTimeout bounds the wait for another command that holds the lock.
+const lockTimeout = 15 * time.Second
+
+// LockFolderOf keeps other commands from changing a file until unlock is called. It locks the file's
 // folder, since each change replaces the file. If the folder cannot be opened or does not support
 // locks, the change proceeds without a lock.
-func lockFolderOf(ctx context.Context, path string) (unlock func(), err error) {
+func LockFolderOf(ctx context.Context, path string) (unlock func(), err error) {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target
 	}
@@ -26,7 +29,7 @@ func lockFolderOf(ctx context.Context, path string) (unlock func(), err error) {
 	if err != nil {
 		return func() {}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	for errors.Is(syscall.Flock(int(folder.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		if !sleep.For(ctx, 10*time.Millisecond) {

@@ -1,0 +1,2 @@
+// Package xslices has the two functions on slices that the standard library lacks.
+package xslices

@@ -14,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 func archiveCommand() *cobra.Command {
@@ -25,7 +26,7 @@ func archiveCommand() *cobra.Command {
 			"It asks no control plane. It gets the files out of a container, whose image has no tar.",
 		Args: cmdline.NamedArgs("DIRECTORY"),
 		RunE: func(command *cobra.Command, args []string) error {
-			if isTerminal(command.OutOrStdout()) {
+			if output.IsTerminal(command.OutOrStdout()) {
 				return exit.UsageErrorf("snapshots are binary and hold secrets, so they are not written to a terminal: redirect the output")
 			}
 			return archiveSnapshots(command.OutOrStdout(), args[0])

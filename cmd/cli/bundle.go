@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -62,8 +63,8 @@ func debugCommand(c *Client) *cobra.Command {
 			if err := b.save(path, name); err != nil {
 				return fmt.Errorf("save the bundle: %w", err)
 			}
-			warn(command, b.problems...)
-			return Print(command, fmt.Sprintf("Saved %s with %d files\n", path, len(b.files)), map[string]any{"file": path, "problems": b.problems}, path)
+			output.Warn(command, b.problems...)
+			return output.Print(command, fmt.Sprintf("Saved %s with %d files\n", path, len(b.files)), map[string]any{"file": path, "problems": b.problems}, path)
 		},
 	})
 }
@@ -101,7 +102,7 @@ func (b *bundle) collect(ctx context.Context, api API) error {
 }
 
 func (b *bundle) addProblem(subject string, err error) {
-	line := oneLine(subject + " is missing or incomplete: " + status.Convert(err).Message())
+	line := output.OneLine(subject + " is missing or incomplete: " + status.Convert(err).Message())
 	b.problems = append(b.problems, line)
 	b.files["problems.txt"] = append(b.files["problems.txt"], line+"\n"...)
 }
@@ -109,7 +110,7 @@ func (b *bundle) addProblem(subject string, err error) {
 func (b *bundle) addDocument(name string, answer proto.Message, err error) {
 	var text bytes.Buffer
 	if err == nil {
-		err = encode(&text, formatJSON, documentOf(answer))
+		err = output.Encode(&text, output.JSON, output.DocumentOf(answer))
 	}
 	if err != nil {
 		b.addProblem(name, err)

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -62,5 +63,5 @@ func reasonText(reason slimcppb.Reason) string {
 	if reason == slimcppb.Reason_REASON_UNSPECIFIED {
 		return ""
 	}
-	return enumText(reason)
+	return output.EnumText(reason)
 }

@@ -3,12 +3,14 @@ package cli
 import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 // submitAndPrint calls an RPC that changes state. On success it prints the given sentence, followed by
 // any remarks (notes) in the response.
 func submitAndPrint[Request, Response any](
-	c *Client, printer *Printer, command *cobra.Command,
+	c *Client, printer *output.Printer, command *cobra.Command,
 	action string, request *Request, call unaryMethod[Request, Response], sentence, name string,
 ) error {
 	answer, err := c.Submit(command, action, request, call)
@@ -20,14 +22,14 @@ func submitAndPrint[Request, Response any](
 		notes = noted.GetNotes()
 	}
 	// The sentence is not abbreviated, since it quotes what the user has typed.
-	text := printable(sentence) + unchangedRemark(c) + printer.DisplayText(command.OutOrStdout(), indented("", notes))
-	return writeOutput(command, text, printer.Format.document(withChanged(c, any(answer).(proto.Message))), []string{name})
+	text := output.Printable(sentence) + unchangedRemark(c) + printer.DisplayText(command.OutOrStdout(), output.Indented("", notes))
+	return output.Write(command, text, printer.Format.Document(withChanged(c, any(answer).(proto.Message))), []string{name})
 }
 
 // withChanged returns a message with the key "changed" for its document, if a replica has reported that.
 func withChanged(c *Client, message proto.Message) any {
 	if changed, known := c.Changed(); known {
-		return extended{message, map[string]any{"changed": changed}}
+		return output.Extend(message, map[string]any{"changed": changed})
 	}
 	return message
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/userfile"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
@@ -116,7 +117,7 @@ func readSettings(command *cobra.Command) (path string, document *yaml.Node, err
 	case document.Kind != yaml.MappingNode:
 		return "", nil, fmt.Errorf("%s: expected a map of settings", path)
 	}
-	warn(command, yamlWarnings(path, document)...)
+	output.Warn(command, yamlWarnings(path, document)...)
 	return path, document, nil
 }
 

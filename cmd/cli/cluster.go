@@ -14,6 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -25,7 +26,7 @@ const longWaitHelp = "--" + timeoutFlag + " limits the wait (10m if it is not gi
 
 // clusterCommand builds "cluster", whose subcommands manage the replicas. offline are further
 // subcommands, which need no server.
-func clusterCommand(c *Client, printer *Printer, offline ...*cobra.Command) *cobra.Command {
+func clusterCommand(c *Client, printer *output.Printer, offline ...*cobra.Command) *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "cluster", Short: "The replicas of the control plane"},
 		append([]*cobra.Command{
 			initCommand(c, printer), joinClusterCommand(c, printer), leaveCommand(c, printer),
@@ -34,7 +35,7 @@ func clusterCommand(c *Client, printer *Printer, offline ...*cobra.Command) *cob
 		}, offline...)...)
 }
 
-func initCommand(c *Client, printer *Printer) *cobra.Command {
+func initCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:         "init",
 		Annotations: map[string]string{singleServerAnnotation: ""},
@@ -58,7 +59,7 @@ func initCommand(c *Client, printer *Printer) *cobra.Command {
 	}
 }
 
-func joinClusterCommand(c *Client, printer *Printer) *cobra.Command {
+func joinClusterCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:         "join HOST:PORT",
 		Annotations: map[string]string{singleServerAnnotation: ""},
@@ -72,7 +73,7 @@ func joinClusterCommand(c *Client, printer *Printer) *cobra.Command {
 	}
 }
 
-func joinCluster(c *Client, printer *Printer, command *cobra.Command, address string) error {
+func joinCluster(c *Client, printer *output.Printer, command *cobra.Command, address string) error {
 	var last *slimcppb.JoinProgress
 	reached := &callProgress{}
 	err := c.Connect(command, defaultLongWait, "join "+address, func(ctx context.Context, api API) error {
@@ -89,23 +90,23 @@ func joinCluster(c *Client, printer *Printer, command *cobra.Command, address st
 		return exit.WithCode(exit.UnknownOutcome, fmt.Errorf("%s joined, does not vote yet; repeat the command to wait for it: %w", last.GetReplicaId(), err))
 	case err != nil && reached.isOutcomeUnknown(err):
 		return unknownOutcome(err)
-	case err != nil || printer.Format.isHumanReadable():
+	case err != nil || printer.Format.IsHumanReadable():
 		return err
 	}
 	return printer.Message(command, "", withChanged(c, last), last.GetReplicaId())
 }
 
 // followJoin prints each step of a replica's join, and shows a countdown until the replica becomes a voter.
-func followJoin(printer *Printer, command *cobra.Command, stream grpc.ServerStreamingClient[slimcppb.JoinProgress], seen func(*slimcppb.JoinProgress)) error {
+func followJoin(printer *output.Printer, command *cobra.Command, stream grpc.ServerStreamingClient[slimcppb.JoinProgress], seen func(*slimcppb.JoinProgress)) error {
 	stop := func() {}
 	err := receive(stream, func(progress *slimcppb.JoinProgress) error {
 		stop()
 		seen(progress)
-		if printer.Format.isHumanReadable() {
-			fmt.Fprintf(command.OutOrStdout(), "%s %s\n", printable(replicaLabel(printer, progress.GetReplicaId())), printable(progress.GetLine()))
+		if printer.Format.IsHumanReadable() {
+			fmt.Fprintf(command.OutOrStdout(), "%s %s\n", output.Printable(replicaLabel(printer, progress.GetReplicaId())), output.Printable(progress.GetLine()))
 		}
 		if progress.VoteInMs != nil {
-			stop = showProgress(command, voterCountdown(time.Duration(progress.GetVoteInMs())*time.Millisecond))
+			stop = output.ShowProgress(command, voterCountdown(time.Duration(progress.GetVoteInMs())*time.Millisecond))
 		}
 		return nil
 	})
@@ -127,7 +128,7 @@ func voterCountdown(wait time.Duration) func() string {
 	}
 }
 
-func leaveCommand(c *Client, printer *Printer) *cobra.Command {
+func leaveCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:         "leave",
 		Annotations: map[string]string{singleServerAnnotation: ""},
@@ -152,7 +153,7 @@ func replicaCommand(c *Client, verb, short, long string, run func(*cobra.Command
 	return command
 }
 
-func removeReplicaCommand(c *Client, printer *Printer) *cobra.Command {
+func removeReplicaCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return replicaCommand(c, "remove", "Remove a member from the cluster for good",
 		"Its id never joins again; its process ends if it runs. A leader transfers the leadership first. "+
 			"You may repeat the command; use the id if a replica of the same name may have joined since.",
@@ -161,7 +162,7 @@ func removeReplicaCommand(c *Client, printer *Printer) *cobra.Command {
 
 // removeReplica resolves a member's name to its id, and removes the member by that id. A retry by name
 // could remove another replica that has since joined under the same name.
-func removeReplica(c *Client, printer *Printer, command *cobra.Command, replica string) error {
+func removeReplica(c *Client, printer *output.Printer, command *cobra.Command, replica string) error {
 	answer, err := clusterStatus(c, command, "remove "+replica)
 	if err != nil {
 		return err
@@ -178,7 +179,7 @@ func clusterStatus(c *Client, command *cobra.Command, action string) (*slimcppb.
 	return c.Fetch(command, action, &slimcppb.ClusterStatusRequest{}, API.ClusterStatus)
 }
 
-func allowCommand(c *Client, printer *Printer) *cobra.Command {
+func allowCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "allow NAME",
 		Short: "Let a new replica join under the name of a removed one",
@@ -191,14 +192,14 @@ func allowCommand(c *Client, printer *Printer) *cobra.Command {
 	}
 }
 
-func promoteCommand(c *Client, printer *Printer) *cobra.Command {
+func promoteCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return replicaCommand(c, "promote", "Give a member a vote", "It must be healthy. You may repeat the command.",
 		func(command *cobra.Command, replica string) error {
 			return submitAndPrint(c, printer, command, "promote "+replica, &slimcppb.PromoteReplicaRequest{Replica: replica}, API.PromoteReplica, "Replica '"+replica+"' votes", replica)
 		})
 }
 
-func demoteCommand(c *Client, printer *Printer) *cobra.Command {
+func demoteCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return replicaCommand(c, "demote", "Take the vote of a member", "It keeps replicating, and gets no vote until it is promoted. A leader transfers the leadership first.",
 		func(command *cobra.Command, replica string) error {
 			sentence := "Replica '" + replica + "' demoted: it no longer votes"
@@ -206,7 +207,7 @@ func demoteCommand(c *Client, printer *Printer) *cobra.Command {
 		})
 }
 
-func transferCommand(c *Client, printer *Printer) *cobra.Command {
+func transferCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leader [REPLICA]",
 		Short: "Transfer the leadership to another member",
@@ -225,7 +226,7 @@ func transferCommand(c *Client, printer *Printer) *cobra.Command {
 	}
 }
 
-func finalizeCommand(c *Client, printer *Printer) *cobra.Command {
+func finalizeCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "finalize-upgrade",
 		Short: "Activate what the new version of all members added",
@@ -239,7 +240,7 @@ func finalizeCommand(c *Client, printer *Printer) *cobra.Command {
 			}
 			if members, err := clusterStatus(c, command, "cluster status"); err == nil {
 				if ahead, behind := splitBySchema(members, answer.GetSchema()); len(ahead) > 0 && len(behind) > 0 {
-					warn(command, "the upgrade is not finalized: first upgrade "+strings.Join(behind, ", "))
+					output.Warn(command, "the upgrade is not finalized: first upgrade "+strings.Join(behind, ", "))
 				}
 			}
 			return printer.Message(command, fmt.Sprintf("Schema %d is active\n", answer.GetSchema()), withChanged(c, answer), fmt.Sprint(answer.GetSchema()))

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -20,12 +21,12 @@ import (
 // clusterCheck is "cluster status".
 type clusterCheck struct {
 	client           *Client
-	printer          *Printer
+	printer          *output.Printer
 	wait, exitCode   bool
 	expectedReplicas uint
 }
 
-func clusterStatusCommand(c *Client, printer *Printer) *cobra.Command {
+func clusterStatusCommand(c *Client, printer *output.Printer) *cobra.Command {
 	s := &clusterCheck{client: c, printer: printer}
 	command := &cobra.Command{
 		Use:     "status",
@@ -62,8 +63,8 @@ func (s *clusterCheck) run(command *cobra.Command) error {
 		return err
 	}
 	rows.CompleteCluster(answer)
-	if s.printer.Format.isHumanReadable() || s.printer.Format == formatName {
-		err = s.printer.List(command, clusterListing(s.printer, answer), ListOptions{})
+	if s.printer.Format.IsHumanReadable() || s.printer.Format == output.Name {
+		err = s.printer.List(command, clusterListing(s.printer, answer), output.ListOptions{})
 	} else {
 		err = s.printer.Message(command, "", answer)
 	}
@@ -89,7 +90,7 @@ func clusterProblem(answer *slimcppb.ClusterStatusResponse, expected uint) strin
 	for _, replica := range answer.GetReplicas() {
 		switch {
 		case !replica.GetHealthy():
-			return fmt.Sprintf("replica %s is not healthy: %s", replica.GetReplicaId(), orAbsent(printable(replica.GetProblem())))
+			return fmt.Sprintf("replica %s is not healthy: %s", replica.GetReplicaId(), output.OrAbsent(output.Printable(replica.GetProblem())))
 		case !replica.GetReady():
 			return fmt.Sprintf("replica %s is not ready", replica.GetReplicaId())
 		case replica.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_NON_VOTER:
@@ -99,34 +100,34 @@ func clusterProblem(answer *slimcppb.ClusterStatusResponse, expected uint) strin
 	return ""
 }
 
-func clusterListing(printer *Printer, answer *slimcppb.ClusterStatusResponse) listing {
-	list := listing{
-		columns:     "NAME REPLICA_ID ROLE HEALTH READY APPLIED LAG LAST_CONTACT VERSION SCHEMA SESSIONS ADDRESS REFUSED CERTIFICATE",
-		wideColumns: "REPLICA_ID APPLIED LAST_CONTACT SCHEMA ADDRESS", sparseColumns: "REFUSED CERTIFICATE",
-		heading: clusterHeading(printer, answer),
+func clusterListing(printer *output.Printer, answer *slimcppb.ClusterStatusResponse) output.Listing {
+	list := output.Listing{
+		Columns:     "NAME REPLICA_ID ROLE HEALTH READY APPLIED LAG LAST_CONTACT VERSION SCHEMA SESSIONS ADDRESS REFUSED CERTIFICATE",
+		WideColumns: "REPLICA_ID APPLIED LAST_CONTACT SCHEMA ADDRESS", SparseColumns: "REFUSED CERTIFICATE",
+		Heading: clusterHeading(printer, answer),
 	}
 	replicas, names := answer.GetReplicas(), replicaIDsToNames(printer, answer)
 	slices.SortStableFunc(replicas, func(a, b *slimcppb.ReplicaStatus) int { return cmp.Compare(a.GetName(), b.GetName()) })
 	for _, replica := range replicas {
-		added := list.add(replica, replicaRow(replica)...)
-		if sharesName(replica, replicas) && printer.Format == formatTable {
-			added.rows[0][0] = replica.GetReplicaId() // Commands need the id if two members share a name.
+		added := list.Add(replica, replicaRow(replica)...)
+		if sharesName(replica, replicas) && printer.Format == output.Table {
+			added.Rows[0][0] = replica.GetReplicaId() // Commands need the id if two members share a name.
 		}
 		if !replica.GetHealthy() && replica.GetProblem() != "" {
-			list.footer = append(list.footer, added.rows[0][0]+": "+names.Replace(replica.GetProblem()))
+			list.Footer = append(list.Footer, added.Rows[0][0]+": "+names.Replace(replica.GetProblem()))
 		}
 	}
-	list.footer = append(list.footer, backupLines(replicas)...)
+	list.Footer = append(list.Footer, backupLines(replicas)...)
 	return list
 }
 
-func clusterHeading(printer *Printer, answer *slimcppb.ClusterStatusResponse) string {
+func clusterHeading(printer *output.Printer, answer *slimcppb.ClusterStatusResponse) string {
 	notes, names := "", replicaIDsToNames(printer, answer)
 	for _, note := range answer.GetNotes() {
-		notes += "\n" + printable(names.Replace(note))
+		notes += "\n" + output.Printable(names.Replace(note))
 	}
 	if len(answer.GetReplicas()) == 0 {
-		advice := cmp.Or(printable(answer.GetWaiting()), `"slim-cp cluster init" makes one of it, "slim-cp cluster join HOST:PORT" has it join one`)
+		advice := cmp.Or(output.Printable(answer.GetWaiting()), `"slim-cp cluster init" makes one of it, "slim-cp cluster join HOST:PORT" has it join one`)
 		return fmt.Sprintf("Replica %s is not a member of a cluster: %s%s", replicaLabel(printer, answer.GetReplicaId()), advice, notes)
 	}
 	leader := "leader: " + replicaLabel(printer, answer.GetLeaderId())
@@ -136,7 +137,7 @@ func clusterHeading(printer *Printer, answer *slimcppb.ClusterStatusResponse) st
 	case at >= 0 && !rows.HasAnswered(answer.GetReplicas()[at]):
 		leader += ", which does not answer"
 	}
-	heading := printer.OnlyWide("cluster: %s\n", orAbsent(answer.GetClusterId())) + fmt.Sprintf("%s\nfailure tolerance: %d", leader, answer.GetFailureTolerance()) +
+	heading := printer.OnlyWide("cluster: %s\n", output.OrAbsent(answer.GetClusterId())) + fmt.Sprintf("%s\nfailure tolerance: %d", leader, answer.GetFailureTolerance()) +
 		printer.OnlyWide("\nterm: %d, generation: %d, index: %d, schema: %d", answer.GetTerm(), answer.GetGeneration(), answer.GetIndex(), answer.GetSchema())
 	heading += notes
 	if ahead, behind := splitBySchema(answer, answer.GetSchema()); len(ahead) > 0 && len(behind) == 0 && knowsActiveSchema(answer) {
@@ -154,18 +155,18 @@ func knowsActiveSchema(answer *slimcppb.ClusterStatusResponse) bool {
 }
 
 // replicaLabel returns the name of a replica, or with -o wide its id.
-func replicaLabel(printer *Printer, id string) string {
+func replicaLabel(printer *output.Printer, id string) string {
 	return cmp.Or(printer.OnlyWide("%s", id), fsm.ReplicaName(id))
 }
 
 // replicaIDsToNames returns a Replacer that turns replica ids in a server's text into the names that
 // the default table shows. It replaces nothing in other formats, and keeps the ids of members that
 // share a name. The answer may be nil.
-func replicaIDsToNames(printer *Printer, answer *slimcppb.ClusterStatusResponse) *strings.Replacer {
+func replicaIDsToNames(printer *output.Printer, answer *slimcppb.ClusterStatusResponse) *strings.Replacer {
 	var pairs []string
 	replicas := answer.GetReplicas()
 	for _, replica := range replicas {
-		if printer.Format == formatTable && replica.GetReplicaId() != "" && !sharesName(replica, replicas) {
+		if printer.Format == output.Table && replica.GetReplicaId() != "" && !sharesName(replica, replicas) {
 			pairs = append(pairs, replica.GetReplicaId(), replica.GetName())
 		}
 	}
@@ -194,20 +195,20 @@ func splitBySchema(answer *slimcppb.ClusterStatusResponse, active uint32) (ahead
 // refusedConnectionsText summarises the connections that a replica closed or kept waiting, or returns "" if there were none.
 func refusedConnectionsText(ports *slimcppb.PortCounters) string {
 	of := func(callers string, counted *slimcppb.ConnectionCounters) string {
-		return formatNonZero(", "+callers+": %d idle", counted.GetClosedIdle()) +
-			formatNonZero(", "+callers+": %d sent too much", counted.GetClosedTooMuch()) +
-			formatNonZero(", "+callers+": %d times full", counted.GetFull())
+		return output.FormatNonZero(", "+callers+": %d idle", counted.GetClosedIdle()) +
+			output.FormatNonZero(", "+callers+": %d sent too much", counted.GetClosedTooMuch()) +
+			output.FormatNonZero(", "+callers+": %d times full", counted.GetFull())
 	}
 	return strings.TrimPrefix(of("nodes", ports.GetNodes())+of("operators", ports.GetOperators()), ", ")
 }
 
 func replicaRow(replica *slimcppb.ReplicaStatus) []string {
-	contact, refused, certificate := absent, absent, absent
+	contact, refused, certificate := output.Absent, output.Absent, output.Absent
 	if replica.LastContactMs != nil {
 		contact = (time.Duration(replica.GetLastContactMs()) * time.Millisecond).String()
 	}
 	if replica.Ports != nil { // A replica that does not answer reports no ports.
-		refused = cmp.Or(refusedConnectionsText(replica.GetPorts()), emptyCell)
+		refused = cmp.Or(refusedConnectionsText(replica.GetPorts()), output.EmptyCell)
 	}
 	if replica.GetCertificateUnnamed() {
 		certificate = "lacks the name"
@@ -218,21 +219,21 @@ func replicaRow(replica *slimcppb.ReplicaStatus) []string {
 	}
 	number := func(n uint64) string {
 		if !rows.HasAnswered(replica) {
-			return absent
+			return output.Absent
 		}
 		return strconv.FormatUint(n, 10)
 	}
 	return []string{
 		replica.GetName(), replica.GetReplicaId(), roleText(replica.GetRole()), replica.GetHealth(), ready,
 		number(replica.GetAppliedIndex()), number(replica.GetLag()), contact,
-		orAbsent(replica.GetVersion()), number(uint64(replica.GetSchema())),
+		output.OrAbsent(replica.GetVersion()), number(uint64(replica.GetSchema())),
 		number(replica.GetSessions()), replica.GetAddress(), refused, certificate,
 	}
 }
 
 func roleText(role slimcppb.ReplicaRole) string {
-	if text := statusText(role); text != "UNKNOWN" {
+	if text := output.StatusText(role); text != "UNKNOWN" {
 		return strings.ToLower(strings.ReplaceAll(text, "_", "-"))
 	}
-	return absent
+	return output.Absent
 }

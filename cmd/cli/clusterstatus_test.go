@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -182,7 +183,7 @@ func TestClusterStatusPutsReasonsBelowTheTable(t *testing.T) {
 	}})
 	got := run(t, Options{}, "cluster", "status", "--server", address).stdout
 	table, below, _ := strings.Cut(got, "\n\ncp-3: ")
-	if strings.Join(strings.Fields(below), " ") != printable(reason) || !strings.Contains(table, " unreachable ") ||
+	if strings.Join(strings.Fields(below), " ") != output.Printable(reason) || !strings.Contains(table, " unreachable ") ||
 		strings.Index(table, "  cp-3 ") < strings.Index(table, "  cp-2 ") {
 		t.Errorf("got\n%s", got)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -41,10 +42,10 @@ func completeWith(fetch candidateFunc) cobra.CompletionFunc {
 		defer cancel()
 		command.SetContext(ctx)
 		found := xslices.Filter(fetch(command, prefix), func(name string) bool {
-			return strings.HasPrefix(name, prefix) && name == printable(name) && strings.IndexAny(name, "-:=_") != 0 &&
+			return strings.HasPrefix(name, prefix) && name == output.Printable(name) && strings.IndexAny(name, "-:=_") != 0 &&
 				!strings.ContainsAny(name, " !\"#$&'()*;<>?[\\]^`{|}~")
 		})
-		slices.SortFunc(found, compareNaturally)
+		slices.SortFunc(found, output.CompareNaturally)
 		return slices.Compact(found), cobra.ShellCompDirectiveNoFileComp
 	}
 }

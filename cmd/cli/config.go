@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/server/preflight"
@@ -20,7 +21,7 @@ import (
 
 // replicaConfigCommand builds "slim-cp config", which generates and checks the files of replicas. By
 // contrast, "slimctl config" manages the client's own file.
-func replicaConfigCommand(printer *Printer) *cobra.Command {
+func replicaConfigCommand(printer *output.Printer) *cobra.Command {
 	var strict bool
 	var file string
 	check := &cobra.Command{
@@ -88,32 +89,32 @@ func inspectConfig(ctx context.Context, path string) (problems []input.Problem, 
 
 func checkConfig(command *cobra.Command, path string, strict bool) error {
 	problems, verdict := inspectConfig(command.Context(), path)
-	colours := paletteOf(command.OutOrStdout())
+	colours := output.PaletteOf(command.OutOrStdout())
 	var text strings.Builder
 	documents, warnings := []any{}, 0
 	for _, problem := range problems {
-		severity, colour := "error", red
+		severity, colour := "error", output.Red
 		if problem.Warning {
-			severity, colour = "warning", yellow
+			severity, colour = "warning", output.Yellow
 			warnings++
 		}
-		fmt.Fprintf(&text, "%s: %s\n", colours.paint(colour, severity), oneLine(problem.Error()))
+		fmt.Fprintf(&text, "%s: %s\n", colours.Paint(colour, severity), output.OneLine(problem.Error()))
 		documents = append(documents, map[string]any{
 			"severity": strings.ToUpper(severity), "line": problem.Line, "key": problem.Key, "message": problem.Text,
 		})
 	}
 	valid := len(problems) == 0 || len(problems) == warnings && !strict
 	if valid {
-		text.WriteString(colours.paint(green, printable(path)+verdict) + "\n")
+		text.WriteString(colours.Paint(output.Green, output.Printable(path)+verdict) + "\n")
 	}
 	keys := xslices.Map(problems, func(p input.Problem) string { return p.Key })
-	if err := writeOutput(command, text.String(), map[string]any{"file": path, "valid": valid, "problems": documents}, keys); err != nil || valid {
+	if err := output.Write(command, text.String(), map[string]any{"file": path, "valid": valid, "problems": documents}, keys); err != nil || valid {
 		return err
 	}
-	return fmt.Errorf("%s has %s and %s", path, countText(len(problems)-warnings, "error"), countText(warnings, "warning"))
+	return fmt.Errorf("%s has %s and %s", path, output.CountText(len(problems)-warnings, "error"), output.CountText(warnings, "warning"))
 }
 
-func explainKey(printer *Printer, command *cobra.Command, path string) error {
+func explainKey(printer *output.Printer, command *cobra.Command, path string) error {
 	keys, err := config.Explain(path)
 	if err != nil {
 		return err
@@ -122,11 +123,11 @@ func explainKey(printer *Printer, command *cobra.Command, path string) error {
 	var documents []any
 	for _, key := range keys {
 		meaning, byDefault := withoutMarkdown(key.Meaning), withoutMarkdown(key.Default)
-		paragraphs = append(paragraphs, indented(key.Name, []string{meaning, "default: " + byDefault}))
+		paragraphs = append(paragraphs, output.Indented(key.Name, []string{meaning, "default: " + byDefault}))
 		names = append(names, key.Name)
 		documents = append(documents, map[string]any{"name": key.Name, "default": byDefault, "meaning": meaning})
 	}
-	return Print(command, printer.DisplayText(command.OutOrStdout(), strings.Join(paragraphs, "\n")), map[string]any{"keys": documents}, names...)
+	return output.Print(command, printer.DisplayText(command.OutOrStdout(), strings.Join(paragraphs, "\n")), map[string]any{"keys": documents}, names...)
 }
 
 var (

@@ -6,11 +6,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-func connectionCommand(c *Client, printer *Printer) *cobra.Command {
+func connectionCommand(c *Client, printer *output.Printer) *cobra.Command {
 	l := newLister(c, printer)
 	list := connectionListCommand(l)
 	l.addSortFlag(list, connectionListing())
@@ -38,8 +39,8 @@ func connectionListCommand(l *lister) *cobra.Command {
 	return list
 }
 
-func connectionListing() listing {
-	return listing{documentKey: "connections", columns: "CONN_ID TYPE DIRECTION ENDPOINT LINK_ID CONFIG", wideColumns: "LINK_ID CONFIG", upstreamWideColumns: "CONFIG"}
+func connectionListing() output.Listing {
+	return output.Listing{DocumentKey: "connections", Columns: "CONN_ID TYPE DIRECTION ENDPOINT LINK_ID CONFIG", WideColumns: "LINK_ID CONFIG", UpstreamWideColumns: "CONFIG"}
 }
 
 func listConnections(l *lister, command *cobra.Command, nodeID string) error {
@@ -48,10 +49,10 @@ func listConnections(l *lister, command *cobra.Command, nodeID string) error {
 		return err
 	}
 	list := connectionListing()
-	list.heading = "Connections for node: " + nodeID + "\n" + countText(len(answer.GetEntries()), "connection")
+	list.Heading = "Connections for node: " + nodeID + "\n" + output.CountText(len(answer.GetEntries()), "connection")
 	for _, connection := range answer.GetEntries() {
-		list.add(connection, strconv.FormatUint(connection.GetId(), 10), connectionType(connection.GetConnectionType()), connectionDirection(connection.GetDirection()),
-			connectionEndpoint(connection), l.printer.OptionalCell(optionalText(connection.LinkId)), orAbsent(connection.GetConfigData()))
+		list.Add(connection, strconv.FormatUint(connection.GetId(), 10), connectionType(connection.GetConnectionType()), connectionDirection(connection.GetDirection()),
+			connectionEndpoint(connection), l.printer.OptionalCell(output.OptionalText(connection.LinkId)), output.OrAbsent(connection.GetConfigData()))
 	}
 	return l.print(command, list)
 }
@@ -62,7 +63,7 @@ func connectionEndpoint(connection *controllerpb.ConnectionEntry) string {
 	if connection.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_EDGE {
 		return "APP"
 	}
-	return optionalText(connection.PeerNodeId)
+	return output.OptionalText(connection.PeerNodeId)
 }
 
 func connectionType(kind controllerpb.ConnectionType) string {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/consoleproxy"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
@@ -62,11 +63,11 @@ func serveConsole(c *Client, command *cobra.Command, options consoleOptions) err
 	}
 	defer proxy.Close()
 	text := fmt.Sprintf("The console of %s is at\n\n  %s\n\nDo not share this address. Ctrl-C stops serving it.\n", asked, proxy.URL())
-	if err := Print(command, text, map[string]string{"url": proxy.URL(), "admin": asked}, proxy.URL()); err != nil {
+	if err := output.Print(command, text, map[string]string{"url": proxy.URL(), "admin": asked}, proxy.URL()); err != nil {
 		return err
 	}
 	if !options.noBrowser {
-		remove := consoleproxy.Launch(proxy.URL(), func(err error) { warn(command, "open the address in a browser yourself: "+err.Error()) })
+		remove := consoleproxy.Launch(proxy.URL(), func(err error) { output.Warn(command, "open the address in a browser yourself: "+err.Error()) })
 		defer remove()
 	}
 	return proxy.Serve(command.Context())

@@ -11,11 +11,12 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
-func contextCommand(printer *Printer) *cobra.Command {
+func contextCommand(printer *output.Printer) *cobra.Command {
 	use := verbCommand("use NAME", "Make a context the current one", useContext, contextNames)
 	list := listCommand("List the contexts, without their passwords", func(command *cobra.Command) error {
 		return listContexts(printer, command)
@@ -132,18 +133,18 @@ func removeContext(command *cobra.Command, args []string) error {
 }
 
 func printContext(command *cobra.Command, name, outcome string, changed bool) error {
-	return Print(command, fmt.Sprintf("Context '%s' %s\n", name, outcome), map[string]any{"name": name, "changed": changed}, name)
+	return output.Print(command, fmt.Sprintf("Context '%s' %s\n", name, outcome), map[string]any{"name": name, "changed": changed}, name)
 }
 
-func listContexts(printer *Printer, command *cobra.Command) error {
+func listContexts(printer *output.Printer, command *cobra.Command) error {
 	file, err := readContexts()
 	if err != nil {
 		return err
 	}
-	list := listing{
-		documentKey: "contexts", columns: "NAME CURRENT SERVER USER TOKEN_FILE CA_FILE CERT_FILE TOKEN_COMMAND SERVER_NAME",
-		wideColumns: "USER TOKEN_FILE CA_FILE CERT_FILE TOKEN_COMMAND SERVER_NAME",
-		heading:     countText(len(file.Contexts), "context"),
+	list := output.Listing{
+		DocumentKey: "contexts", Columns: "NAME CURRENT SERVER USER TOKEN_FILE CA_FILE CERT_FILE TOKEN_COMMAND SERVER_NAME",
+		WideColumns: "USER TOKEN_FILE CA_FILE CERT_FILE TOKEN_COMMAND SERVER_NAME",
+		Heading:     output.CountText(len(file.Contexts), "context"),
 	}
 	for _, name := range file.names() {
 		saved, mark := file.Contexts[name], ""
@@ -158,7 +159,7 @@ func listContexts(printer *Printer, command *cobra.Command) error {
 			program = program[:end] + " …"
 		}
 		servers := strings.Join(splitServers(saved.Server), ", ") // The spaces let a long list wrap.
-		list.add(map[string]any{
+		list.Add(map[string]any{
 			"name": name, "current": name == file.Current, "server": saved.Server, "user": user, "token_file": saved.TokenFile,
 			"token_command": program,
 			"tls": map[string]any{
@@ -167,7 +168,7 @@ func listContexts(printer *Printer, command *cobra.Command) error {
 			},
 		}, xslices.Map([]string{
 			name, mark, servers, user, saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile, program, saved.TLS.ServerName,
-		}, orAbsent)...)
+		}, output.OrAbsent)...)
 	}
-	return printer.List(command, list, ListOptions{})
+	return printer.List(command, list, output.ListOptions{})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
@@ -45,7 +46,7 @@ func TestContextsChooseServerAndCredentials(t *testing.T) {
 	t.Setenv("SLIM_CP_SERVER", "")
 	asks("", test, alice)
 
-	for _, format := range formats() {
+	for _, format := range output.Formats() {
 		if list := do("context list -o " + format).stdout; strings.Contains(list, "s3cret") || !strings.Contains(list, "prod") {
 			t.Errorf("-o %s:\n%s", format, list)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/userfile"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
@@ -85,7 +86,7 @@ func changeContexts(ctx context.Context, change func(*contextsFile) error) (chan
 		return false, err
 	}
 	var text bytes.Buffer
-	if err := encode(&text, formatYAML, file); err != nil {
+	if err := output.Encode(&text, output.YAML, file); err != nil {
 		return false, fmt.Errorf("encode contexts: %w", err)
 	}
 	if err := userfile.WritePrivate(file.path, text.Bytes()); err != nil {

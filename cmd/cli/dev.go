@@ -14,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 // devFallback has the addresses of the local dev cluster that a command uses when no server is set. It
@@ -38,7 +39,7 @@ func (c *Client) Endpoints(command *cobra.Command) ([]endpoint, error) {
 	}
 	if !c.warnedOfFiles {
 		c.warnedOfFiles = true
-		warn(command, endpoints[0].warnings...)
+		output.Warn(command, endpoints[0].warnings...)
 	}
 	_, needsPort := command.Annotations[needsPortAnnotation]
 	if c.program.triesLocalSocket && c.defaultServer == DefaultServer && !needsPort {
@@ -53,7 +54,7 @@ func (c *Client) Endpoints(command *cobra.Command) ([]endpoint, error) {
 	if c.dev.servers == nil {
 		return endpoints, nil
 	}
-	if c.dev.commandChangesState || formatOf(command) == formatWide {
+	if c.dev.commandChangesState || output.FormatOf(command) == output.Wide {
 		fmt.Fprint(command.ErrOrStderr(), c.dev.notice)
 		c.dev.notice = ""
 	}

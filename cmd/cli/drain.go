@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -22,11 +23,11 @@ const drainWait = 10 * time.Minute
 // nodeDrain is "node drain".
 type nodeDrain struct {
 	client  *Client
-	printer *Printer
+	printer *output.Printer
 	detach  bool
 }
 
-func drainCommand(c *Client, printer *Printer) *cobra.Command {
+func drainCommand(c *Client, printer *output.Printer) *cobra.Command {
 	d := &nodeDrain{client: c, printer: printer}
 	const short = "Move a node's links to its peers, or a hub's routes to another hub, so that it can be stopped"
 	command := nodeIDCommand(c, "drain", short, d.run)
@@ -48,7 +49,7 @@ func (d *nodeDrain) run(command *cobra.Command, id string) error {
 	case err != nil:
 		return err
 	case d.detach:
-		return d.printer.Message(command, fmt.Sprintf("Node %s is being drained; \"node show\" tells how far\n", printable(id)), withChanged(d.client, answer), id)
+		return d.printer.Message(command, fmt.Sprintf("Node %s is being drained; \"node show\" tells how far\n", output.Printable(id)), withChanged(d.client, answer), id)
 	}
 	info, err := d.await(command, id)
 	if err != nil {
@@ -61,7 +62,7 @@ func (d *nodeDrain) run(command *cobra.Command, id string) error {
 // returns the node's last state.
 func (d *nodeDrain) await(command *cobra.Command, id string) (info *slimcppb.NodeInfo, err error) {
 	var left, most atomic.Uint64
-	defer showProgress(command, func() string {
+	defer output.ShowProgress(command, func() string {
 		return fmt.Sprintf("Draining: %d of %d links moved", most.Load()-min(left.Load(), most.Load()), most.Load())
 	})()
 	info, _, err = d.client.Poll(command, drainWait, "wait for the drain", func(ctx context.Context, api API) (*slimcppb.NodeInfo, error) {
@@ -94,10 +95,10 @@ func (d *nodeDrain) print(command *cobra.Command, info *slimcppb.NodeInfo) error
 	case drain == nil:
 		return errors.New("node " + id + " was undrained or evicted meanwhile")
 	case drain.GetMoving() > 0:
-		problem = countText(int(drain.GetMoving()), "link") + " not moved yet; the drain goes on"
+		problem = output.CountText(int(drain.GetMoving()), "link") + " not moved yet; the drain goes on"
 		lines = append(lines, xslices.Filter([]string{drain.GetWaitsFor(), info.GetProblem()}, func(line string) bool { return line != "" })...)
 	case drain.GetStaying() > 0:
-		problem = countText(int(drain.GetStaying()), "link") + " must stay"
+		problem = output.CountText(int(drain.GetStaying()), "link") + " must stay"
 	default:
 		return d.printer.Verdict(command, true, "Node "+id+" is drained: no link is left", append(lines, remainingNamesNote(info)...), withChanged(d.client, info), id)
 	}
@@ -110,7 +111,7 @@ func (d *nodeDrain) printBypass(command *cobra.Command, info *slimcppb.NodeInfo)
 	var problem string
 	switch {
 	case drain.GetMoving() > 0:
-		problem = countText(int(drain.GetMoving()), "neighbour") + " without the new routes; the drain goes on"
+		problem = output.CountText(int(drain.GetMoving()), "neighbour") + " without the new routes; the drain goes on"
 	case drain.GetHarm() != "":
 		problem = "the node is still needed"
 	default:
@@ -124,10 +125,10 @@ func remainingNamesNote(info *slimcppb.NodeInfo) []string {
 	if info.GetNameCount() == 0 {
 		return nil
 	}
-	return []string{"its applications still announce " + countText(int(info.GetNameCount()), "name") + ", which go when it stops; until then they also get new sessions"}
+	return []string{"its applications still announce " + output.CountText(int(info.GetNameCount()), "name") + ", which go when it stops; until then they also get new sessions"}
 }
 
-func undrainCommand(c *Client, printer *Printer) *cobra.Command {
+func undrainCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return nodeIDCommand(c, "undrain", "Let a node that is drained or held down get new links and routes again; no link moves back", func(command *cobra.Command, id string) error {
 		answer, err := c.Submit(command, "undrain node", &slimcppb.UndrainNodeRequest{NodeId: id}, API.UndrainNode)
 		if err != nil {
@@ -137,17 +138,17 @@ func undrainCommand(c *Client, printer *Printer) *cobra.Command {
 		if !answer.GetChanged() {
 			result = " is not drained"
 		}
-		return printer.Message(command, indented("Node "+id+result, nil), withChanged(c, answer), id)
+		return printer.Message(command, output.Indented("Node "+id+result, nil), withChanged(c, answer), id)
 	})
 }
 
-func forgetNodeCommand(c *Client, printer *Printer) *cobra.Command {
+func forgetNodeCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return nodeIDCommand(c, "forget", "Drop the record of a node that will not return", func(command *cobra.Command, id string) error {
 		return submitAndPrint(c, printer, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, API.ForgetNode, "Node "+id+" forgotten", id)
 	})
 }
 
-func forgetGroupCommand(c *Client, printer *Printer) *cobra.Command {
+func forgetGroupCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "forget NAME",
 		Short: "Drop the records of a group that will not return",
@@ -160,8 +161,8 @@ func forgetGroupCommand(c *Client, printer *Printer) *cobra.Command {
 				return err
 			}
 			heading := fmt.Sprintf("Group %s forgotten, with %s and %s of the topology",
-				args[0], countText(int(answer.GetNodes()), "node"), countText(int(answer.GetTopologyLinks()), "link"))
-			return printer.Message(command, indented(heading, answer.GetNotes()), withChanged(c, answer), args[0])
+				args[0], output.CountText(int(answer.GetNodes()), "node"), output.CountText(int(answer.GetTopologyLinks()), "link"))
+			return printer.Message(command, output.Indented(heading, answer.GetNotes()), withChanged(c, answer), args[0])
 		},
 	}
 }

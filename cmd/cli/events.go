@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -24,7 +25,7 @@ func eventStates() []string {
 	return strings.Fields("CONNECTED SILENT DISCONNECTED DEPARTED LEAVING REMOVED PENDING CONNECTING APPLIED FAILED DELETED ANNOUNCED REFUSED HELD_BACK MEMBER DEMOTED ELECTED CHANGED MOVED")
 }
 
-func eventsCommand(c *Client, printer *Printer) *cobra.Command {
+func eventsCommand(c *Client, printer *output.Printer) *cobra.Command {
 	l, request := newLister(c, printer), &slimcppb.ListEventsRequest{}
 	var since string
 	var kinds []string
@@ -88,20 +89,20 @@ func parseEventFilters(request *slimcppb.ListEventsRequest, since string, kinds 
 	return nil
 }
 
-func eventListing() listing {
-	return listing{documentKey: "events", columns: "TIME KIND ID STATE DETAIL"}
+func eventListing() output.Listing {
+	return output.Listing{DocumentKey: "events", Columns: "TIME KIND ID STATE DETAIL"}
 }
 
 // eventRow returns the table cells of an event. It names a link by its groups and a replica by its
 // name, but with -o wide by their ids.
-func eventRow(printer *Printer, event *slimcppb.Event) []string {
+func eventRow(printer *output.Printer, event *slimcppb.Event) []string {
 	id, detail := event.GetId(), event.GetDetail()
-	if groups := event.GetGroups(); event.GetKind() == slimcppb.EventKind_EVENT_KIND_LINK && len(groups) >= 2 && printer.Format == formatTable {
+	if groups := event.GetGroups(); event.GetKind() == slimcppb.EventKind_EVENT_KIND_LINK && len(groups) >= 2 && printer.Format == output.Table {
 		id, detail = pairText(groups[0], groups[1]), cmp.Or(detail, "an ended link's record; a newer link may be up") // Only a REMOVED event has no detail, so the default text describes a removal.
 	} else if event.GetKind() == slimcppb.EventKind_EVENT_KIND_CLUSTER {
 		id = replicaLabel(printer, id)
 	}
-	return []string{nanosText(event.GetTimeUnixNanos()), strings.ToLower(enumText(event.GetKind())), id, event.GetState(), detail}
+	return []string{output.NanosText(event.GetTimeUnixNanos()), strings.ToLower(output.EnumText(event.GetKind())), id, event.GetState(), detail}
 }
 
 func listEvents(l *lister, command *cobra.Command, request *slimcppb.ListEventsRequest) error {
@@ -115,15 +116,15 @@ func listEvents(l *lister, command *cobra.Command, request *slimcppb.ListEventsR
 		fmt.Fprintf(command.ErrOrStderr(), "Warning: these are the newest %d of %d events; see --limit and the filters\n", len(events), total)
 	}
 	list := eventListing()
-	list.heading = countText(len(events), "event")
+	list.Heading = output.CountText(len(events), "event")
 	if kept := answer.GetKeptSinceUnixNanos(); kept > request.GetSinceUnixNanos() {
-		list.heading += "; this replica has kept them since " + nanosText(kept) + ", and has none from before"
-		if !l.printer.Format.isHumanReadable() {
-			warn(command, "this replica has no events from before "+nanosText(kept))
+		list.Heading += "; this replica has kept them since " + output.NanosText(kept) + ", and has none from before"
+		if !l.printer.Format.IsHumanReadable() {
+			output.Warn(command, "this replica has no events from before "+output.NanosText(kept))
 		}
 	}
 	for _, event := range events {
-		list.add(event, eventRow(l.printer, event)...).name = event.GetId()
+		list.Add(event, eventRow(l.printer, event)...).Name = event.GetId()
 	}
 	return l.print(command, list)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -27,7 +28,7 @@ func (d *duration) Set(text string) error {
 
 // evictionCommands builds the subcommands "evict" and "allow" for nodes or for groups. title is "Node"
 // or "Group".
-func evictionCommands(c *Client, printer *Printer, title, argument string, known candidateFunc) []*cobra.Command {
+func evictionCommands(c *Client, printer *output.Printer, title, argument string, known candidateFunc) []*cobra.Command {
 	word, force := strings.ToLower(title), false
 	whom := func(name string) (group, id string) {
 		if word == "group" {
@@ -59,14 +60,14 @@ func fetchEvictions(c *Client, command *cobra.Command) ([]*slimcppb.Eviction, er
 	return c.FetchAll(command, "list evictions", &slimcppb.ListEvictionsRequest{}, API.ListEvictions)
 }
 
-func evictionCommand(c *Client, printer *Printer) *cobra.Command {
+func evictionCommand(c *Client, printer *output.Printer) *cobra.Command {
 	l := newLister(c, printer)
 	list := l.stateCommand("List the nodes and groups that are kept out", func(command *cobra.Command) error {
 		evictions, err := fetchEvictions(c, command)
 		if err != nil {
 			return err
 		}
-		list := listing{documentKey: "evictions", columns: "NAME SINCE UNTIL", heading: countText(len(evictions), "eviction")}
+		list := output.Listing{DocumentKey: "evictions", Columns: "NAME SINCE UNTIL", Heading: output.CountText(len(evictions), "eviction")}
 		for _, eviction := range evictions {
 			until := "group allow"
 			if eviction.GetNodeId() != "" {
@@ -74,7 +75,7 @@ func evictionCommand(c *Client, printer *Printer) *cobra.Command {
 			} else if eviction.GetUntilSecret() {
 				until = "a new secret"
 			}
-			list.add(extended{eviction, map[string]any{"until": until}}, evicteeName(eviction), nanosText(eviction.GetTimeUnixNanos()), until)
+			list.Add(output.Extend(eviction, map[string]any{"until": until}), evicteeName(eviction), output.NanosText(eviction.GetTimeUnixNanos()), until)
 		}
 		return l.print(command, list)
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
@@ -36,14 +37,14 @@ func Execute(ctx context.Context, root *cobra.Command) int {
 	}
 	err = withStaleHint(command, err)
 	if warned := interface{ Warnings() []string }(nil); errors.As(err, &warned) { // An error may carry warnings in addition to its cause.
-		warn(root, warned.Warnings()...)
+		output.Warn(root, warned.Warnings()...)
 	}
 	lines := []string{err.Error()}
 	if several := interface{ Lines() []string }(nil); errors.As(err, &several) {
 		lines = several.Lines()
 	}
 	for _, line := range lines {
-		fmt.Fprintln(root.ErrOrStderr(), "Error: "+oneLine(line))
+		fmt.Fprintln(root.ErrOrStderr(), "Error: "+output.OneLine(line))
 	}
 	return exit.Code(err)
 }

@@ -7,17 +7,18 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // explainer has what "explain link" and "explain route" share.
 type explainer struct {
 	client  *Client
-	printer *Printer
+	printer *output.Printer
 	verbose verboseFlag
 }
 
-func explainCommand(c *Client, printer *Printer) *cobra.Command {
+func explainCommand(c *Client, printer *output.Printer) *cobra.Command {
 	e := &explainer{client: c, printer: printer}
 	link := verbCommand("link GROUP_A GROUP_B", "Say why two groups are linked, or what is in the way", func(command *cobra.Command, args []string) error {
 		subject := "Link " + pairText(args[0], args[1])

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 // filterFlags are the filters that routes and links share.
@@ -53,7 +54,7 @@ func (f *filterFlags) check(command *cobra.Command, c *Client, action string) er
 // warnOfUnknown is like check, but only warns, since upstream's tool prints such a list like any other.
 func (f *filterFlags) warnOfUnknown(command *cobra.Command, c *Client, action string) error {
 	unknown, err := f.findUnknown(command, c, action)
-	warn(command, xslices.Map(unknown, error.Error)...)
+	output.Warn(command, xslices.Map(unknown, error.Error)...)
 	return err
 }
 

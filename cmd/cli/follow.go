@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -108,7 +109,7 @@ func (f *streamFollower) attempt(ctx context.Context, action string, read stream
 func (f *streamFollower) warn(text string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	warn(f.command, fmt.Sprintf(text, args...))
+	output.Warn(f.command, fmt.Sprintf(text, args...))
 }
 
 // WithOutput calls write while no other stream of the command prints.

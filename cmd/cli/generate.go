@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/userfile"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 const defaultClusterDir = "slim-cluster"
@@ -122,6 +123,6 @@ func generate(command *cobra.Command, dir string, request clusterfiles.Request) 
 	if err != nil {
 		return err
 	}
-	defer warn(command, result.Warnings...) // Print warnings last, so that they do not scroll away.
+	defer output.Warn(command, result.Warnings...) // Print warnings last, so that they do not scroll away.
 	return printGenerated(command, dir, request, result)
 }

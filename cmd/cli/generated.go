@@ -10,6 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/auth/caller"
 )
 
@@ -32,7 +33,7 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{"cd " + cmdline.Quote(dir)}}
 	var steps []any
 	for _, step := range append([]nextStep{enter}, nextSteps(request, result)...) {
-		text.WriteString("\n" + indented(step.text+":", step.commands))
+		text.WriteString("\n" + output.Indented(step.text+":", step.commands))
 		steps = append(steps, map[string]any{"text": step.text, "commands": step.commands})
 	}
 	if request.DryRun {
@@ -46,7 +47,7 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 	for _, grant := range result.Grants {
 		roles[grant.Role] = append([]string{}, grant.Names...)
 	}
-	return Print(command, text.String(), map[string]any{
+	return output.Print(command, text.String(), map[string]any{
 		"dir": dir, "new_cluster": result.IsNewCluster, "replicas": replicas, "operators": result.Operators, "roles": roles,
 		"addresses": result.SiteAddresses, "written": append([]string{}, result.Written...), "steps": steps,
 		"changed": len(result.Written) > 0, "dry_run": request.DryRun,
@@ -56,9 +57,9 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 // dryRunSummary says what a run would write, and who would then have access.
 func dryRunSummary(dir string, result clusterfiles.Result) string {
 	if len(result.Written) == 0 {
-		return fmt.Sprintf("No file in %s would change.\n", printable(dir))
+		return fmt.Sprintf("No file in %s would change.\n", output.Printable(dir))
 	}
-	text := indented(fmt.Sprintf("Nothing was changed. Would write %s into %s:", countText(len(result.Written), "file"), dir), result.Written)
+	text := output.Indented(fmt.Sprintf("Nothing was changed. Would write %s into %s:", output.CountText(len(result.Written), "file"), dir), result.Written)
 	if len(result.ReplicasToRestart) > 0 && !result.IsNewCluster {
 		text += "These replicas would have to be started or restarted: " + strings.Join(result.ReplicasToRestart, ", ") + ".\n"
 	}
@@ -78,7 +79,7 @@ func nextSteps(request clusterfiles.Request, result clusterfiles.Result) []nextS
 // generatedSummary summarises a run of "config generate". It first states whether the run created a
 // cluster or changed an existing one, since the same command does both.
 func generatedSummary(dir string, request clusterfiles.Request, result clusterfiles.Result) string {
-	dir, size := printable(dir), countText(len(result.Replicas), "replica")
+	dir, size := output.Printable(dir), output.CountText(len(result.Replicas), "replica")
 	hosts := func(replicas []clusterfiles.Replica) string {
 		if result.Kubernetes != nil {
 			return strings.Join(xslices.Map(replicas, func(replica clusterfiles.Replica) string { return replica.Name }), ", ")
@@ -104,12 +105,12 @@ func generatedSummary(dir string, request clusterfiles.Request, result clusterfi
 		lines = append(lines, "Removed the address "+host+".")
 	}
 	if request.Renew {
-		lines = append(lines, fmt.Sprintf("Renewed %d of %s.", result.IssuedCerts, countText(result.IssuedCerts+result.KeptCerts, "certificate")))
+		lines = append(lines, fmt.Sprintf("Renewed %d of %s.", result.IssuedCerts, output.CountText(result.IssuedCerts+result.KeptCerts, "certificate")))
 	}
 	if len(result.Written) == 0 {
 		lines = append(lines, "No file has changed.")
 	} else {
-		lines = append(lines, fmt.Sprintf("Wrote %s.", countText(len(result.Written), "file")))
+		lines = append(lines, fmt.Sprintf("Wrote %s.", output.CountText(len(result.Written), "file")))
 	}
 	return strings.Join(lines, "\n") + "\n"
 }
@@ -134,7 +135,7 @@ func accessSummary(result clusterfiles.Result) string {
 	}
 	lines := []string{heading + ":"}
 	for _, line := range result.AccessLines {
-		lines = append(lines, printable("- "+line))
+		lines = append(lines, output.Printable("- "+line))
 	}
 	return strings.Join(lines, "\n") + "\n"
 }

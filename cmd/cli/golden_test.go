@@ -2,7 +2,6 @@ package cli
 
 import (
 	"flag"
-	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -11,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
-	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 var update = flag.Bool("update", false, "write the golden files in testdata anew")
@@ -184,15 +183,6 @@ func TestTableShape(t *testing.T) {
 	}
 }
 
-func TestControlCharactersStayOffTheScreen(t *testing.T) {
-	list := listing{heading: "of \u202eb", columns: "NODE_ID"}
-	list.add(nil, "a\x1b[2Jb\nc")
-	output := printed(t, formatWide, "", list)
-	if strings.ContainsAny(output, "\x1b\u202e") || strings.Count(output, "\n") != 5 {
-		t.Errorf("table is %q", output)
-	}
-}
-
 // Two names that look alike on the screen are told apart.
 func TestHiddenCharactersAreShown(t *testing.T) {
 	for text, want := range map[string]string{
@@ -215,7 +205,7 @@ func TestHiddenCharactersAreShown(t *testing.T) {
 		"a\U000e0041b":        `a\U000e0041b`, // tags
 		"a\xffb":              "a\ufffdb",
 	} {
-		if got := printable(text); got != want {
+		if got := output.Printable(text); got != want {
 			t.Errorf("%q is shown as %q, want %q", text, got, want)
 		}
 	}
@@ -240,25 +230,6 @@ func TestNoCommandShowsHiddenCharacters(t *testing.T) {
 		}
 		if !strings.Contains(got.stdout+got.stderr, `\u202e`) && !strings.HasPrefix(line, "explain link") {
 			t.Errorf("%s does not show the name: %q", line, got.stdout+got.stderr)
-		}
-	}
-}
-
-// TestInstanceText: only all ones in both halves, or no id, mean no instance.
-func TestInstanceText(t *testing.T) {
-	const ones = math.MaxUint64
-	for _, c := range []struct {
-		id   *dataplanepb.NameId
-		want string
-	}{
-		{nil, "NULL_COMPONENT"},
-		{&dataplanepb.NameId{Id_0: ones, Id_1: ones}, "NULL_COMPONENT"},
-		{&dataplanepb.NameId{Id_0: ones, Id_1: 1}, "ffffffff-ffff-ffff-0000-000000000001"},
-		{&dataplanepb.NameId{Id_0: 1, Id_1: ones}, "00000000-0000-0001-ffff-ffffffffffff"},
-		{&dataplanepb.NameId{}, "00000000-0000-0000-0000-000000000000"},
-	} {
-		if got := nameText(name("a", "b", "c", c.id), absent); got != "a/b/c/"+c.want {
-			t.Errorf("name with id %v is %s, want a/b/c/%s", c.id, got, c.want)
 		}
 	}
 }

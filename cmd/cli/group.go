@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -38,7 +39,7 @@ func domainNoun() groupTermAndRPCs {
 	}
 }
 
-func groupCommand(c *Client, printer *Printer) *cobra.Command {
+func groupCommand(c *Client, printer *output.Printer) *cobra.Command {
 	l := newLister(c, printer)
 	list := l.stateCommand("List the groups and their nodes", func(command *cobra.Command) error { return listGroups(l, command) })
 	l.addGroupFlag(list, "only this `group`")
@@ -53,7 +54,7 @@ func groupCommand(c *Client, printer *Printer) *cobra.Command {
 	return group
 }
 
-func addGroupCommand(c *Client, printer *Printer) *cobra.Command {
+func addGroupCommand(c *Client, printer *output.Printer) *cobra.Command {
 	var keepOld duration
 	var force bool
 	add := addSecretCommand(c, groupNoun(), func(command *cobra.Command, name, secret string) error {
@@ -66,11 +67,11 @@ func addGroupCommand(c *Client, printer *Printer) *cobra.Command {
 	return add
 }
 
-func removeGroup(c *Client, printer *Printer, command *cobra.Command, name string) error {
+func removeGroup(c *Client, printer *output.Printer, command *cobra.Command, name string) error {
 	request := &slimcppb.RemoveSecretRequest{Group: name}
 	err := submitAndPrint(c, printer, command, "remove group "+name, request, API.RemoveSecret, removedText(groupNoun(), name), name)
 	if _, known := c.Changed(); err == nil && !known {
-		warn(command, `the replica is of an earlier version, which takes any name: check with "group list" that the group is gone`)
+		output.Warn(command, `the replica is of an earlier version, which takes any name: check with "group list" that the group is gone`)
 	}
 	return err
 }
@@ -80,8 +81,8 @@ func fetchGroups(c *Client, command *cobra.Command, action string, word groupTer
 	return answer.GetDomains(), err
 }
 
-func groupListing() listing {
-	return listing{documentKey: "groups", columns: "GROUP NODES NODE_COUNT STATUS", listColumns: "NODES"}
+func groupListing() output.Listing {
+	return output.Listing{DocumentKey: "groups", Columns: "GROUP NODES NODE_COUNT STATUS", ListColumns: "NODES"}
 }
 
 // noNodesCell is the cell NODES of a group that has none.
@@ -110,9 +111,9 @@ func listGroups(l *lister, command *cobra.Command) error {
 			continue
 		}
 		nodes := entry.GetNodes()
-		list.add(l.withRow(entry, group), entry.GetDomainName(), l.wordsCell(nodes, noNodesCell), strconv.Itoa(len(nodes)), groupStateText(group))
+		list.Add(l.withRow(entry, group), entry.GetDomainName(), l.wordsCell(nodes, noNodesCell), strconv.Itoa(len(nodes)), groupStateText(group))
 	}
-	list.heading = countText(len(list.items), "group")
+	list.Heading = output.CountText(len(list.Items), "group")
 	return l.print(command, list)
 }
 

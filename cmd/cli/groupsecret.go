@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
@@ -55,7 +56,7 @@ func readSecret(c *Client, command *cobra.Command, args []string, path string) (
 		return "", fmt.Errorf("read secret: %w", err)
 	}
 	if warning := input.WhitespaceWarning(input.TrimBOMAndNewline(string(content))); warning != "" {
-		warn(command, "the secret "+warning)
+		output.Warn(command, "the secret "+warning)
 	}
 	if !utf8.Valid(content) {
 		return "", fmt.Errorf("read secret: %s is not text: save it as UTF-8", path)

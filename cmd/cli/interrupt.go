@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/blocking"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 // makeInterruptible wraps a command and its subcommands so that a signal ends them even while they are
@@ -19,7 +20,7 @@ func makeInterruptible(command *cobra.Command, c *Client, offline []*cobra.Comma
 			// For a command that runs until it is stopped, the timeout bounds only the first answer.
 			watched, _ := command.Flags().GetBool(watchFlag) // It is false for a command without that flag.
 			endless := watched || command.Flags().Changed("follow") || command.Name() == "monitor"
-			if out := command.OutOrStdout(); fileOf(out) != nil && !endless {
+			if out := command.OutOrStdout(); output.FileOf(out) != nil && !endless {
 				newContext := func() (context.Context, context.CancelFunc) { return c.FileReadContext(command) }
 				command.SetOut(&timeoutWriter{out: out, newContext: newContext})
 			}

@@ -20,6 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
@@ -30,7 +31,7 @@ import (
 // the invitation's file may also have line breaks.
 const maxInvitationBytes = 48 << 10
 
-func inviteCommand(c *Client, printer *Printer) *cobra.Command {
+func inviteCommand(c *Client, printer *output.Printer) *cobra.Command {
 	var addresses []string
 	var caFile string
 	var replace bool
@@ -75,7 +76,7 @@ func addAddressesAndCAs(c *Client, command *cobra.Command, line *slimcppb.Invita
 	case trusted == "":
 	case command.Flags().Changed("address"):
 		if caFile == "" {
-			warn(command, "the invitation has no CA, so the site's system must trust the certificate at that address. "+
+			output.Warn(command, "the invitation has no CA, so the site's system must trust the certificate at that address. "+
 				"If the replicas' own CA has signed it, invite again with --ca-file "+cmdline.Quote(trusted))
 		}
 	default:
@@ -126,7 +127,7 @@ func readAuthorities(ctx context.Context, path string) ([][]byte, error) {
 	return xslices.Map(certificates, func(certificate *x509.Certificate) []byte { return certificate.Raw }), err
 }
 
-func invite(c *Client, printer *Printer, command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
+func invite(c *Client, printer *output.Printer, command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
 	text, err := site.Encode(line)
 	if err != nil || len(text) > maxInvitationBytes {
 		return cmp.Or(err, errors.New("--ca-file has too many certificates for an invitation: give only the CA of the southbound port"))
@@ -159,16 +160,16 @@ func invite(c *Client, printer *Printer, command *cobra.Command, line *slimcppb.
 			return "slim-cp link add " + cmdline.Quote(line.GetGroup()) + " " + cmdline.Quote(peer)
 		})
 	}
-	if printer.Format.isHumanReadable() { // Remarks go to standard error, so that a pipe gets only the invitation.
-		heading := fmt.Sprintf("Invitation %s for group %s serves one site until %s", id, line.GetGroup(), nanosText(expires))
-		fmt.Fprint(command.ErrOrStderr(), printer.DisplayText(command.ErrOrStderr(), indented(heading, notes))+indented("", links)[1:])
+	if printer.Format.IsHumanReadable() { // Remarks go to standard error, so that a pipe gets only the invitation.
+		heading := fmt.Sprintf("Invitation %s for group %s serves one site until %s", id, line.GetGroup(), output.NanosText(expires))
+		fmt.Fprint(command.ErrOrStderr(), printer.DisplayText(command.ErrOrStderr(), output.Indented(heading, notes))+output.Indented("", links)[1:])
 	}
-	return Print(command, text+"\n", map[string]any{
+	return output.Print(command, text+"\n", map[string]any{
 		"id": id, "group": line.GetGroup(), "invitation": text, "expires_unix_nanos": expires, "commands": links, "changed": true,
 	}, id)
 }
 
-func invitationCommand(c *Client, printer *Printer) *cobra.Command {
+func invitationCommand(c *Client, printer *output.Printer) *cobra.Command {
 	invitations := func(command *cobra.Command) ([]*slimcppb.Invitation, error) {
 		answer, err := c.Fetch(command, "list invitations", &slimcppb.ListInvitationsRequest{}, API.ListInvitations)
 		return answer.GetInvitations(), err
@@ -179,9 +180,9 @@ func invitationCommand(c *Client, printer *Printer) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		list := listing{documentKey: "invitations", columns: "ID GROUP STATE EXPIRES REPLACES", heading: countText(len(all), "invitation")}
+		list := output.Listing{DocumentKey: "invitations", Columns: "ID GROUP STATE EXPIRES REPLACES", Heading: output.CountText(len(all), "invitation")}
 		for _, i := range all {
-			list.add(i, i.GetId(), i.GetGroup(), i.GetState(), nanosText(i.GetExpiresUnixNanos()), strconv.FormatBool(i.GetReplace()))
+			list.Add(i, i.GetId(), i.GetGroup(), i.GetState(), output.NanosText(i.GetExpiresUnixNanos()), strconv.FormatBool(i.GetReplace()))
 		}
 		return l.print(command, list)
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/helm"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 )
 
@@ -18,12 +19,12 @@ import (
 func (j *groupJoin) print(command *cobra.Command) error {
 	j.warnOfObstacles()
 	j.warnOfExposure()
-	warn(command, j.warnings...)
+	output.Warn(command, j.warnings...)
 	for _, note := range j.notes {
 		fmt.Fprintln(command.ErrOrStderr(), note)
 	}
 	commands := j.startCommands()
-	text := fmt.Sprintf("Group %s has joined, and its files are in %s.\n", printable(j.Group), printable(j.Dir))
+	text := fmt.Sprintf("Group %s has joined, and its files are in %s.\n", output.Printable(j.Group), output.Printable(j.Dir))
 	if j.Kubernetes {
 		text += "Its .gitignore keeps secret.yaml out of git, so keep a copy of that file elsewhere.\n"
 	}
@@ -40,7 +41,7 @@ func (j *groupJoin) print(command *cobra.Command) error {
 		heading, commands = j.chartCommands()
 		document["chart_commands"] = commands
 	}
-	return Print(command, text+j.serviceHint()+indented(heading, commands), document, j.Group)
+	return output.Print(command, text+j.serviceHint()+output.Indented(heading, commands), document, j.Group)
 }
 
 // chartCommands returns the commands that install the site with the Helm chart slim-site, and their heading.
@@ -58,7 +59,7 @@ func (j *groupJoin) socketHint() string {
 	if j.Service != nil {
 		whose = "Applications on this machine"
 	}
-	return fmt.Sprintf("%s get the low latency at %s.\n", whose, printable(j.SocketEndpoint()))
+	return fmt.Sprintf("%s get the low latency at %s.\n", whose, output.Printable(j.SocketEndpoint()))
 }
 
 // serviceHint explains how to run the site under systemd. It returns "" if the site is already set up

@@ -6,10 +6,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-func linkCommand(c *Client, printer *Printer) *cobra.Command {
+func linkCommand(c *Client, printer *output.Printer) *cobra.Command {
 	l := &linkList{lister: newLister(c, printer)}
 	list := l.stateCommand(linkListHelp, l.run)
 	l.filter.define(list, c, slimCPFilterNames)
@@ -19,7 +20,7 @@ func linkCommand(c *Client, printer *Printer) *cobra.Command {
 }
 
 // linkNoun builds "link" around a program's own list command. word is the program's term for a group.
-func linkNoun(c *Client, printer *Printer, word string, list *cobra.Command) *cobra.Command {
+func linkNoun(c *Client, printer *output.Printer, word string, list *cobra.Command) *cobra.Command {
 	var segment string
 	add := verbCommand("add A B", "Link two "+word+"s", func(command *cobra.Command, args []string) error {
 		return addLink(c, printer, command, args[0], args[1], segment)
@@ -41,7 +42,7 @@ func linkNoun(c *Client, printer *Printer, word string, list *cobra.Command) *co
 // defaultSegment is the segment of a link where none is named.
 const defaultSegment = "default"
 
-func addLink(c *Client, printer *Printer, command *cobra.Command, a, b, segment string) error {
+func addLink(c *Client, printer *output.Printer, command *cobra.Command, a, b, segment string) error {
 	answer, err := c.Submit(command, "add link "+pairText(a, b), &controlplanepb.AddTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}, API.AddTopologyLink)
 	if err != nil {
 		return err
@@ -52,12 +53,12 @@ func addLink(c *Client, printer *Printer, command *cobra.Command, a, b, segment 
 	}
 	text += unchangedRemark(c)
 	for _, warning := range answer.GetWarnings() {
-		text += "\n  Warning: " + printable(warning)
+		text += "\n  Warning: " + output.Printable(warning)
 	}
 	return printer.Message(command, text+"\n", withChanged(c, answer), pairText(a, b))
 }
 
-func removeLink(c *Client, printer *Printer, command *cobra.Command, a, b, segment string) error {
+func removeLink(c *Client, printer *output.Printer, command *cobra.Command, a, b, segment string) error {
 	text := fmt.Sprintf("Link %s removed", pairText(a, b))
 	if segment != defaultSegment {
 		text += fmt.Sprintf(" from segment '%s'", segment)

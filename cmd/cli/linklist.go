@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -19,14 +20,14 @@ const linkListHelp = "List the links of the control plane"
 // is what it receives.
 const trafficColumns = "MSGS_OUT/S MSGS_IN/S BYTES_OUT/S BYTES_IN/S"
 
-func linkListing(withTraffic bool) listing {
+func linkListing(withTraffic bool) output.Listing {
 	traffic := ""
 	if withTraffic {
 		traffic = trafficColumns
 	}
-	return listing{
-		documentKey: "links", columns: "LINK_ID SOURCE DEST_NODE DEST_ENDPOINT STATUS UPDATED " + traffic + " MESSAGE",
-		wideColumns: "LINK_ID DEST_ENDPOINT MESSAGE " + traffic, upstreamWideColumns: "UPDATED MESSAGE",
+	return output.Listing{
+		DocumentKey: "links", Columns: "LINK_ID SOURCE DEST_NODE DEST_ENDPOINT STATUS UPDATED " + traffic + " MESSAGE",
+		WideColumns: "LINK_ID DEST_ENDPOINT MESSAGE " + traffic, UpstreamWideColumns: "UPDATED MESSAGE",
 	}
 }
 
@@ -65,12 +66,12 @@ func (l *linkList) run(command *cobra.Command) error {
 		return l.group.accepts(link.GetSourceGroup(), link.GetDestGroup()) && hidden.shows(l.filter, link.GetState())
 	})
 	list := linkListing(l.showsTraffic())
-	list.heading = l.heading(links, hidden.String())
+	list.Heading = l.heading(links, hidden.String())
 	for _, link := range links {
 		if !l.showsTraffic() {
 			link.Traffic = nil
 		}
-		list.add(l.withRow(link.GetEntry(), link), l.cells(link)...)
+		list.Add(l.withRow(link.GetEntry(), link), l.cells(link)...)
 	}
 	return l.print(command, list)
 }
@@ -79,23 +80,23 @@ func (l *linkList) cells(link *slimcppb.LinkRow) []string {
 	entry := link.GetEntry()
 	dest := entry.GetDestNodeId()
 	// A link has no destination node until a node claims it, so show the endpoint that it dials.
-	if l.printer.Format == formatTable {
+	if l.printer.Format == output.Table {
 		dest = cmp.Or(dest, entry.GetDestEndpoint())
 	}
 	cells := []string{
-		entry.GetLinkId(), entry.GetSourceNodeId(), orAbsent(dest), orAbsent(entry.GetDestEndpoint()),
-		link.GetState(), secondsText(entry.GetLastUpdated()),
+		entry.GetLinkId(), entry.GetSourceNodeId(), output.OrAbsent(dest), output.OrAbsent(entry.GetDestEndpoint()),
+		link.GetState(), output.SecondsText(entry.GetLastUpdated()),
 	}
 	if l.showsTraffic() {
 		cells = append(cells, trafficCells(link.GetTraffic())...)
 	}
-	return append(cells, orAbsent(entry.GetStatusMsg()))
+	return append(cells, output.OrAbsent(entry.GetStatusMsg()))
 }
 
 // trafficCells formats a link's rates as plain numbers without units, so that they can be sorted and summed.
 func trafficCells(traffic *slimcppb.LinkTraffic) []string {
 	if traffic == nil {
-		return []string{unknownCell, unknownCell, unknownCell, unknownCell}
+		return []string{output.UnknownCell, output.UnknownCell, output.UnknownCell, output.UnknownCell}
 	}
 	out, in := traffic.GetToDest(), traffic.GetToSource()
 	return []string{
@@ -114,10 +115,10 @@ func (l *linkList) heading(links []*slimcppb.LinkRow, hidden string) string {
 		switch {
 		case link.GetEntry().GetDeleted():
 			deleted++
-		case link.GetEntry().GetLinkId() == absent:
+		case link.GetEntry().GetLinkId() == output.Absent:
 			pairs++
 		}
 	}
 	return fmt.Sprintf("Links: %d (%s)", len(links)-deleted-pairs, l.filter.statusesText()) +
-		formatNonZero(", deleted: %d", deleted) + formatNonZero(", pairs of groups without a link: %d", pairs)
+		output.FormatNonZero(", deleted: %d", deleted) + output.FormatNonZero(", pairs of groups without a link: %d", pairs)
 }

@@ -10,21 +10,24 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 // lister has the flags of one list command, and prints the list as they say. A flag that the command does not
 // define keeps its zero value.
 type lister struct {
 	client  *Client
-	printer *Printer
-	options ListOptions // --sort and --watch
+	printer *output.Printer
+	options output.ListOptions // --sort and --watch
 	group   groupFilter
 	verbose verboseFlag
 	// lacksRows is true if the list has come from a replica without RowService.
 	lacksRows bool
 }
 
-func newLister(c *Client, printer *Printer) *lister { return &lister{client: c, printer: printer} }
+func newLister(c *Client, printer *output.Printer) *lister {
+	return &lister{client: c, printer: printer}
+}
 
 // stateCommand makes a "list" command of slim-cp that reads the replicated state, with --watch and --stale.
 func (l *lister) stateCommand(short string, run func(*cobra.Command) error) *cobra.Command {
@@ -38,10 +41,10 @@ func (l *lister) addGroupFlag(command *cobra.Command, usage string) {
 	l.group.define(command, l.client, usage)
 }
 
-func (l *lister) addSortFlag(command *cobra.Command, list listing) {
-	usage := "sort by this `column`, with a leading - in descending order: " + strings.Join(list.sortKeys(), ", ")
-	command.Flags().StringVar(&l.options.SortBy, sortFlag, "", usage)
-	cmdline.CompleteFlag(command, sortFlag, cobra.FixedCompletions(list.sortKeys(), cobra.ShellCompDirectiveNoFileComp))
+func (l *lister) addSortFlag(command *cobra.Command, list output.Listing) {
+	usage := "sort by this `column`, with a leading - in descending order: " + strings.Join(list.SortKeys(), ", ")
+	command.Flags().StringVar(&l.options.SortBy, output.SortFlag, "", usage)
+	cmdline.CompleteFlag(command, output.SortFlag, cobra.FixedCompletions(list.SortKeys(), cobra.ShellCompDirectiveNoFileComp))
 }
 
 // readRows reads a list by RowService, and from a replica that is not upgraded yet by upstream's API.
@@ -58,19 +61,19 @@ func (l *lister) readRows(command *cobra.Command, action string, own, upstream f
 // withRow returns a row's entry with the row's other fields as further keys, or only the entry if the replica
 // has sent no rows.
 func (l *lister) withRow(entry, row proto.Message) any {
-	if l.lacksRows || l.printer.Format.isHumanReadable() {
+	if l.lacksRows || l.printer.Format.IsHumanReadable() {
 		return entry
 	}
-	return ExtendByRow(entry, row)
+	return output.ExtendByRow(entry, row)
 }
 
-// wordsCell returns a cell with the first few words, or in verbose output with all.
+// output.WordsCell returns a cell with the first few words, or in verbose output with all.
 func (l *lister) wordsCell(words []string, none string) string {
-	return wordsCell(words, none, l.verbose.isOn(l.printer))
+	return output.WordsCell(words, none, l.verbose.isOn(l.printer))
 }
 
 // print writes a listing in the chosen order and format.
-func (l *lister) print(command *cobra.Command, list listing) error {
+func (l *lister) print(command *cobra.Command, list output.Listing) error {
 	writer, err := l.printer.NewListWriter(command, list, l.options)
 	if err != nil {
 		return err
@@ -80,9 +83,9 @@ func (l *lister) print(command *cobra.Command, list listing) error {
 
 // finish writes the items of writer, with the heading and the footer of list. It fails if the list is empty
 // because --group names an unknown group.
-func (l *lister) finish(command *cobra.Command, writer *listOutput, list listing) error {
+func (l *lister) finish(command *cobra.Command, writer *output.ListWriter, list output.Listing) error {
 	if l.lacksRows {
-		warn(command, "the replica is of an earlier version, so this list lacks states, sidecars, mTLS and traffic: "+
+		output.Warn(command, "the replica is of an earlier version, so this list lacks states, sidecars, mTLS and traffic: "+
 			"read them with the slim-cp of that version")
 	}
 	if writer.IsEmpty() && !l.options.Watched { // With --watch, the group may appear later.
@@ -90,5 +93,5 @@ func (l *lister) finish(command *cobra.Command, writer *listOutput, list listing
 			return err
 		}
 	}
-	return writer.finish(command, list)
+	return writer.Finish(command, list)
 }

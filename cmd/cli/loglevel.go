@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -21,7 +22,7 @@ func checkLevel(level string) error {
 	return nil
 }
 
-func logLevelCommand(c *Client, printer *Printer) *cobra.Command {
+func logLevelCommand(c *Client, printer *output.Printer) *cobra.Command {
 	request := &slimcppb.LogLevelRequest{}
 	command := &cobra.Command{
 		Use:   "log-level [LEVEL]",

@@ -14,12 +14,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // monitor prints events and log lines.
 type monitor struct {
-	printer          *Printer
+	printer          *output.Printer
 	command          *cobra.Command
 	follower         *streamFollower
 	logsRequest      slimcppb.LogsRequest
@@ -27,7 +28,7 @@ type monitor struct {
 	resumeFrom       *slimcppb.WatchResponse // the last response, to resume from; nil starts at the current index
 }
 
-func monitorCommand(c *Client, printer *Printer) *cobra.Command {
+func monitorCommand(c *Client, printer *output.Printer) *cobra.Command {
 	m := &monitor{printer: printer}
 	m.command = &cobra.Command{
 		Use:   "monitor",
@@ -83,11 +84,11 @@ func (m *monitor) readEvents(ctx context.Context, api slimcppb.MonitorServiceCli
 		m.resumeFrom = response
 		for _, event := range response.GetEvents() {
 			at := time.Unix(0, event.GetTimeUnixNanos()).UTC().Format(time.RFC3339Nano)
-			text := fmt.Sprintf("%s [EVENT] %s %s %s %s", at, strings.ToLower(enumText(event.GetKind())), event.GetId(), event.GetState(), event.GetDetail())
+			text := fmt.Sprintf("%s [EVENT] %s %s %s %s", at, strings.ToLower(output.EnumText(event.GetKind())), event.GetId(), event.GetState(), event.GetDetail())
 			if !strings.Contains(text, m.logsRequest.GetFilter()) {
 				continue
 			}
-			if err := m.print(printable(strings.TrimSpace(text)), event, event.GetId()); err != nil {
+			if err := m.print(output.Printable(strings.TrimSpace(text)), event, event.GetId()); err != nil {
 				return err
 			}
 		}
@@ -121,11 +122,11 @@ func (m *monitor) readLogs(ctx context.Context, api slimcppb.MonitorServiceClien
 
 func (m *monitor) print(text string, message proto.Message, names ...string) error {
 	return m.follower.WithOutput(func() error {
-		if m.printer.Format == formatYAML {
+		if m.printer.Format == output.YAML {
 			if _, err := io.WriteString(m.command.OutOrStdout(), "---\n"); err != nil {
 				return err
 			}
 		}
-		return Print(m.command, text+"\n", m.printer.Format.document(message), names...)
+		return output.Print(m.command, text+"\n", m.printer.Format.Document(message), names...)
 	})
 }

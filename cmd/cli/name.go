@@ -9,10 +9,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func nameCommand(c *Client, printer *Printer) *cobra.Command {
+func nameCommand(c *Client, printer *output.Printer) *cobra.Command {
 	var prefix, nodeID string
 	l := newLister(c, printer)
 	list := l.stateCommand("List the names that applications announce", func(command *cobra.Command) error {
@@ -28,10 +29,10 @@ func nameCommand(c *Client, printer *Printer) *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "name", Aliases: []string{"names"}, Short: "Names of applications"}, list)
 }
 
-func nameListing() listing {
-	return listing{
-		documentKey: "names", columns: "NAME GROUPS NODES CHANGED RULE REFUSAL NODE_COUNT",
-		wideColumns: "GROUPS REFUSAL NODE_COUNT", sparseColumns: "RULE", listColumns: "GROUPS NODES", subjectColumn: "NAME",
+func nameListing() output.Listing {
+	return output.Listing{
+		DocumentKey: "names", Columns: "NAME GROUPS NODES CHANGED RULE REFUSAL NODE_COUNT",
+		WideColumns: "GROUPS REFUSAL NODE_COUNT", SparseColumns: "RULE", ListColumns: "GROUPS NODES", SubjectColumn: "NAME",
 	}
 }
 
@@ -58,12 +59,12 @@ func listNames(l *lister, command *cobra.Command, request *slimcppb.ListNamesReq
 		return err
 	}
 	list := nameListing()
-	list.heading = countText(len(names), "name")
+	list.Heading = output.CountText(len(names), "name")
 	for _, name := range names {
-		list.add(name, name.GetName(), l.wordsCell(name.GetGroups(), absent), l.wordsCell(name.GetNodes(), absent),
-			nanosText(name.GetChangedUnixNanos()), orAbsent(name.GetRule()), orAbsent(name.GetRefusal()), strconv.FormatUint(name.GetNodeCount(), 10))
-		if name.GetRefusal() != "" && l.printer.Format == formatTable {
-			list.footer = append(list.footer, name.GetName()+": "+name.GetRefusal())
+		list.Add(name, name.GetName(), l.wordsCell(name.GetGroups(), output.Absent), l.wordsCell(name.GetNodes(), output.Absent),
+			output.NanosText(name.GetChangedUnixNanos()), output.OrAbsent(name.GetRule()), output.OrAbsent(name.GetRefusal()), strconv.FormatUint(name.GetNodeCount(), 10))
+		if name.GetRefusal() != "" && l.printer.Format == output.Table {
+			list.Footer = append(list.Footer, name.GetName()+": "+name.GetRefusal())
 		}
 	}
 	return l.print(command, list)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -21,7 +22,7 @@ import (
 // processes use at once.
 const duplicateKey = "slimcp-duplicate-bin"
 
-func nodeCommand(c *Client, printer *Printer) *cobra.Command {
+func nodeCommand(c *Client, printer *output.Printer) *cobra.Command {
 	l := newLister(c, printer)
 	list := l.stateCommand("List the nodes", func(command *cobra.Command) error { return listNodes(l, command) })
 	l.addGroupFlag(list, "only the nodes of this `group`")
@@ -39,10 +40,10 @@ func nodeNoun(verbs ...*cobra.Command) *cobra.Command {
 	}, verbs...)
 }
 
-func nodeListing() listing {
-	return listing{
-		documentKey: "nodes", columns: "NODE_ID GROUP STATUS ENDPOINT PUBLIC_ENDPOINT TLS AUTH SIDECAR",
-		wideColumns: "GROUP ENDPOINT TLS AUTH SIDECAR", subjectColumn: "NODE_ID",
+func nodeListing() output.Listing {
+	return output.Listing{
+		DocumentKey: "nodes", Columns: "NODE_ID GROUP STATUS ENDPOINT PUBLIC_ENDPOINT TLS AUTH SIDECAR",
+		WideColumns: "GROUP ENDPOINT TLS AUTH SIDECAR", SubjectColumn: "NODE_ID",
 	}
 }
 
@@ -63,7 +64,7 @@ func nodeRowsOfEntries(ctx context.Context, api API) ([]*slimcppb.NodeRow, error
 
 func warnOfDuplicate(command *cobra.Command, node *slimcppb.NodeRow) {
 	if node.GetDuplicate() {
-		warn(command, "two processes use the id "+printable(node.GetEntry().GetId())+`; "slim-cp status" shows their addresses`)
+		output.Warn(command, "two processes use the id "+output.Printable(node.GetEntry().GetId())+`; "slim-cp status" shows their addresses`)
 	}
 }
 
@@ -89,24 +90,24 @@ func listNodes(l *lister, command *cobra.Command) error {
 		if entry.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED {
 			connected++
 		}
-		list.add(l.withRow(entry, node), nodeCells(node)...)
+		list.Add(l.withRow(entry, node), nodeCells(node)...)
 	}
-	list.heading = countText(len(list.items), "node") + " registered"
-	if connected < len(list.items) {
-		list.heading += fmt.Sprintf(", %d connected", connected)
+	list.Heading = output.CountText(len(list.Items), "node") + " registered"
+	if connected < len(list.Items) {
+		list.Heading += fmt.Sprintf(", %d connected", connected)
 	}
 	return l.print(command, list)
 }
 
 func nodeCells(node *slimcppb.NodeRow) []string {
-	entry, tls := node.GetEntry(), absent
+	entry, tls := node.GetEntry(), output.Absent
 	listener := rows.ShownListener(entry)
 	if listener != nil {
 		tls = strconv.FormatBool(listener.GetTlsRequired())
 	}
 	return []string{
-		entry.GetId(), orAbsent(entry.GetDomain()), nodeStateText(node), orAbsent(listener.GetEndpoint()), orAbsent(listener.GetExternalEndpoint()),
-		tls, orAbsent(node.GetAuth()), orAbsent(node.GetSidecarVersion()),
+		entry.GetId(), output.OrAbsent(entry.GetDomain()), nodeStateText(node), output.OrAbsent(listener.GetEndpoint()), output.OrAbsent(listener.GetExternalEndpoint()),
+		tls, output.OrAbsent(node.GetAuth()), output.OrAbsent(node.GetSidecarVersion()),
 	}
 }
 
@@ -114,7 +115,7 @@ func nodeCells(node *slimcppb.NodeRow) []string {
 func nodeStateText(node *slimcppb.NodeRow) string {
 	marks := slices.Clone(node.GetMarks())
 	if since := node.GetCutOffSinceUnixNanos(); since != 0 && len(marks) > 0 {
-		marks[0] += " since " + nanosText(since)
+		marks[0] += " since " + output.NanosText(since)
 	} else if node.GetSidecarVersion() != "" && node.GetEntry().GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED {
 		marks = slices.Insert(marks, 0, "sidecar")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -23,11 +24,11 @@ func nodeIDCommand(c *Client, verb, short string, run func(*cobra.Command, strin
 
 // nodeReport formats the text of "node show".
 type nodeReport struct {
-	printer *Printer
+	printer *output.Printer
 	verbose verboseFlag
 }
 
-func showNodeCommand(c *Client, printer *Printer) *cobra.Command {
+func showNodeCommand(c *Client, printer *output.Printer) *cobra.Command {
 	r := &nodeReport{printer: printer}
 	command := nodeIDCommand(c, "show", "Show a node's replica, endpoints, links, names and last events", func(command *cobra.Command, id string) error {
 		info, err := c.Fetch(command, "show node", &slimcppb.GetNodeRequest{NodeId: id}, API.GetNode)
@@ -52,7 +53,7 @@ func (r *nodeReport) text(info *slimcppb.NodeInfo) string {
 	fact("State", info.GetState()+" since "+agoText(info.GetSinceUnixNanos()))
 	findings := ""
 	if all := info.GetFindings(); len(all) > 0 {
-		findings = "\n" + indented(fmt.Sprintf("Findings: %d", len(all)), findingLines(all, r.verbose.isOn(r.printer)))
+		findings = "\n" + output.Indented(fmt.Sprintf("Findings: %d", len(all)), findingLines(all, r.verbose.isOn(r.printer)))
 	} else {
 		fact("Problem", info.GetProblem())
 	}
@@ -68,7 +69,7 @@ func (r *nodeReport) text(info *slimcppb.NodeInfo) string {
 		fact("First seen", agoText(first))
 	}
 	if drain := info.GetDrain(); drain != nil {
-		progress := fmt.Sprintf("%s to move, %d must stay", countText(int(drain.GetMoving()), "link"), drain.GetStaying())
+		progress := fmt.Sprintf("%s to move, %d must stay", output.CountText(int(drain.GetMoving()), "link"), drain.GetStaying())
 		if drain.GetBypassed() {
 			progress = "it keeps its links, and routes lead around it"
 		}
@@ -77,13 +78,13 @@ func (r *nodeReport) text(info *slimcppb.NodeInfo) string {
 		fact("But", drain.GetHarm())
 	}
 	if info.Aside != nil {
-		fact("Aside", strings.ToLower(enumText(info.GetAside())))
+		fact("Aside", strings.ToLower(output.EnumText(info.GetAside())))
 	}
 	refusals := ""
 	if info.GetRefusalCount() > 0 {
 		refusals = r.formatSection("Refusals", info.GetRefusals(), info.GetRefusalCount())
 	}
-	return indented("Node "+info.GetNodeId(), facts) + findings +
+	return output.Indented("Node "+info.GetNodeId(), facts) + findings +
 		r.formatSection("Endpoints", xslices.Map(info.GetEndpoints(), endpointText), uint64(len(info.GetEndpoints()))) +
 		r.formatSection("Links", xslices.Map(info.GetLinks(), r.linkText), info.GetLinkCount()) +
 		r.formatSection("Names", info.GetNames(), info.GetNameCount()) + refusals +
@@ -100,7 +101,7 @@ func (r *nodeReport) formatSection(heading string, lines []string, total uint64)
 	if shown := uint64(len(lines)); total > shown {
 		lines = append(lines[:shown:shown], fmt.Sprintf("and %d more", total-shown))
 	}
-	return "\n" + indented(fmt.Sprintf("%s: %d", heading, total), lines)
+	return "\n" + output.Indented(fmt.Sprintf("%s: %d", heading, total), lines)
 }
 
 func endpointText(detail *slimcppb.ConnectionDetail) string {
@@ -114,7 +115,7 @@ func endpointText(detail *slimcppb.ConnectionDetail) string {
 		words = append(words, "TLS")
 	}
 	if method := detail.GetAuthMethod(); method != slimcppb.AuthMethod_AUTH_METHOD_NONE {
-		words = append(words, "authentication "+enumText(method))
+		words = append(words, "authentication "+output.EnumText(method))
 	}
 	return strings.Join(words, ", ")
 }
@@ -140,7 +141,7 @@ func agoText(nanos int64) string {
 	if nanos == 0 {
 		return "an unknown time"
 	}
-	return fmt.Sprintf("%s (%v ago)", nanosText(nanos), max(time.Since(time.Unix(0, nanos)), 0).Round(time.Second))
+	return fmt.Sprintf("%s (%v ago)", output.NanosText(nanos), max(time.Since(time.Unix(0, nanos)), 0).Round(time.Second))
 }
 
 func (r *nodeReport) eventText(event *slimcppb.Event) string {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -20,11 +21,11 @@ const pingTimeout = 30 * time.Second
 // pinger is "ping".
 type pinger struct {
 	client  *Client
-	printer *Printer
+	printer *output.Printer
 	verbose verboseFlag
 }
 
-func pingCommand(c *Client, printer *Printer) *cobra.Command {
+func pingCommand(c *Client, printer *output.Printer) *cobra.Command {
 	p := &pinger{client: c, printer: printer}
 	var names []string
 	request := &slimcppb.PingRequest{}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -65,6 +66,6 @@ func untrustedAdvice(line *slimcppb.InvitationLine) string {
 // does not inherit the shell's proxy variables.
 func (j *groupJoin) printProxyNote(command *cobra.Command) {
 	if j.dialRoute != "" && j.dialRoute != dial.DirectRoute {
-		fmt.Fprintf(command.ErrOrStderr(), "Reached the cluster %s. The site needs that proxy in its environment too.\n", printable(j.dialRoute))
+		fmt.Fprintf(command.ErrOrStderr(), "Reached the cluster %s. The site needs that proxy in its environment too.\n", output.Printable(j.dialRoute))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
@@ -16,7 +17,7 @@ const everyNode = "*"
 // nodeIDFlag is the flag that selects a node whose own tables are queried.
 const nodeIDFlag = "node-id"
 
-func routeCommand(c *Client, printer *Printer) *cobra.Command {
+func routeCommand(c *Client, printer *output.Printer) *cobra.Command {
 	l := &routeList{lister: newLister(c, printer), showsRefused: true}
 	list := l.command(slimCPFilterNames, l.run)
 	l.addGroupFlag(list, "only the routes that this `group` has, and the names that it announces")
@@ -68,13 +69,13 @@ func listNodeRoutes(l *lister, command *cobra.Command, nodeID string) error {
 		return err
 	}
 	routes := answer.GetEntries()
-	list := listing{documentKey: "routes", columns: "ROUTE TYPE ENDPOINT LINK_ID", wideColumns: "LINK_ID"}
-	list.heading = "Routes for node: " + nodeID + "\n" + countText(len(routes), "route")
+	list := output.Listing{DocumentKey: "routes", Columns: "ROUTE TYPE ENDPOINT LINK_ID", WideColumns: "LINK_ID"}
+	list.Heading = "Routes for node: " + nodeID + "\n" + output.CountText(len(routes), "route")
 	for _, route := range routes {
-		name := nameText(route.GetName(), absent)
-		if added := list.add(route, name, absent, absent, absent); len(route.GetConnections()) > 0 {
-			added.rows = xslices.Map(route.GetConnections(), func(connection *controllerpb.ConnectionEntry) []string {
-				return []string{name, connectionType(connection.GetConnectionType()), connectionEndpoint(connection), l.printer.OptionalCell(optionalText(connection.LinkId))}
+		name := output.NameText(route.GetName(), output.Absent)
+		if added := list.Add(route, name, output.Absent, output.Absent, output.Absent); len(route.GetConnections()) > 0 {
+			added.Rows = xslices.Map(route.GetConnections(), func(connection *controllerpb.ConnectionEntry) []string {
+				return []string{name, connectionType(connection.GetConnectionType()), connectionEndpoint(connection), l.printer.OptionalCell(output.OptionalText(connection.LinkId))}
 			})
 		}
 	}

@@ -7,22 +7,22 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func routeListing() listing {
-	return listing{
-		documentKey: "routes", columns: "SOURCE DEST_NODE ROUTE STATUS LINK_ID UPDATED MESSAGE",
-		wideColumns: "LINK_ID UPDATED MESSAGE", upstreamWideColumns: "UPDATED MESSAGE", subjectColumn: "ROUTE",
+func routeListing() output.Listing {
+	return output.Listing{
+		DocumentKey: "routes", Columns: "SOURCE DEST_NODE ROUTE STATUS LINK_ID UPDATED MESSAGE",
+		WideColumns: "LINK_ID UPDATED MESSAGE", UpstreamWideColumns: "UPDATED MESSAGE", SubjectColumn: "ROUTE",
 	}
 }
 
 // routeRows turns routes into rows as they arrive, and counts them for the heading. There may be millions.
 type routeRows struct {
 	list   *routeList
-	writer *listOutput
+	writer *output.ListWriter
 
 	hidden                                     hiddenCounts
 	received, listed, routes, refused, deleted int
@@ -60,7 +60,7 @@ func (l *routeList) run(command *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	list.heading, list.footer = routes.heading(), routesLegend(l.printer.Format)
+	list.Heading, list.Footer = routes.heading(), routesLegend(l.printer.Format)
 	return l.finish(command, routes.writer, list)
 }
 
@@ -89,12 +89,12 @@ func (r *routeRows) add(route *controlplanepb.RouteEntry) {
 	if !group.acceptsNode(source) && (source != everyNode || !group.acceptsNode(dest)) {
 		return
 	}
-	status := statusText(route.GetStatus())
+	status := output.StatusText(route.GetStatus())
 	refused := r.list.showsRefused && source == everyNode && route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_FAILED
 	if !refused && !r.hidden.shows(r.list.filter, status) {
 		return
 	}
-	name, deleted := nameText(route.GetName(), ""), route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_DELETED
+	name, deleted := output.NameText(route.GetName(), ""), route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_DELETED
 	r.listed++
 	switch key := (routeKey{source, route.GetLinkId(), name}); {
 	case refused:
@@ -106,20 +106,20 @@ func (r *routeRows) add(route *controlplanepb.RouteEntry) {
 		r.routes, r.last = r.routes+1, key
 	}
 	if deleted && r.deletedRows != nil { // Each ping leaves a deleted route, and such routes look alike once their ids are abbreviated.
-		row := [3]string{source, dest, abbreviate(name)}
+		row := [3]string{source, dest, output.Abbreviate(name)}
 		if r.deletedRows[row] {
 			return
 		}
 		r.deletedRows[row] = true
 	}
-	item := listItem{entry: route, name: name}
-	if r.writer.needsCells() {
-		item.rows = [][]string{{
-			source, orAbsent(dest), cmp.Or(name, "None"), status,
-			orAbsent(route.GetLinkId()), secondsText(route.GetLastUpdated()), orAbsent(route.GetStatusMsg()),
+	item := output.Item{Entry: route, Name: name}
+	if r.writer.NeedsCells() {
+		item.Rows = [][]string{{
+			source, output.OrAbsent(dest), cmp.Or(name, "None"), status,
+			output.OrAbsent(route.GetLinkId()), output.SecondsText(route.GetLastUpdated()), output.OrAbsent(route.GetStatusMsg()),
 		}}
 	}
-	r.writer.add(item)
+	r.writer.Add(item)
 }
 
 // heading returns the heading of the list of routes. It counts routes as "status" does: one for each
@@ -129,17 +129,17 @@ func (r *routeRows) heading() string {
 	if !r.list.filter.all && (len(r.hidden) > 0 || r.refused > 0) {
 		heading = fmt.Sprintf("Routes: %d applied", r.routes)
 	}
-	heading += formatNonZero(", and %d refused announcement(s)", r.refused)
+	heading += output.FormatNonZero(", and %d refused announcement(s)", r.refused)
 	if len(r.hidden) > 0 {
 		heading += "; --all also shows " + r.hidden.String()
 	}
-	return heading + formatNonZero(", deleted: %d", r.deleted)
+	return heading + output.FormatNonZero(", deleted: %d", r.deleted)
 }
 
 // routesLegend returns the footer of the list of routes. It explains what a row means, since the list
 // has more rows than its heading counts routes.
-func routesLegend(chosen format) []string {
-	if chosen == formatTable {
+func routesLegend(chosen output.Format) []string {
+	if chosen == output.Table {
 		return []string{"A row with SOURCE * is no route: it only says where a name is."}
 	}
 	return []string{

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 )
 
@@ -20,9 +21,9 @@ type sectionWriter struct {
 
 // sectionText renders a section of the troubleshooting guide: its title, its wrapped text, and a
 // numbered list of the targets of its hyperlinks.
-func sectionText(section troubleshooting.Section, colours palette) string {
+func sectionText(section troubleshooting.Section, colours output.Palette) string {
 	var w sectionWriter
-	lines := append([]string{colours.paint(bold, section.Title), ""}, w.blocks(section.Content, "")...)
+	lines := append([]string{colours.Paint(output.Bold, section.Title), ""}, w.blocks(section.Content, "")...)
 	if len(w.references) > 0 {
 		lines = append(lines, "")
 	}
@@ -41,14 +42,14 @@ func (w *sectionWriter) blocks(elements []troubleshooting.Element, indent string
 		switch element.Tag {
 		case "pre":
 			for line := range strings.SplitSeq(element.Text, "\n") {
-				lines = append(lines, indent+continuationIndent+line)
+				lines = append(lines, indent+output.ContinuationIndent+line)
 			}
 		case "ul", "ol":
 			lines = append(lines, w.list(element, indent)...)
 		case "table":
 			lines = append(lines, w.table(element.Children, indent)...)
 		default:
-			lines = append(lines, wrap(indent+w.inline(element.Children), lineWidth, indent)...)
+			lines = append(lines, output.Wrap(indent+w.inline(element.Children), output.LineWidth, indent)...)
 		}
 	}
 	return lines
@@ -81,7 +82,7 @@ func (w *sectionWriter) table(rows []troubleshooting.Element, indent string) (li
 			if column > 0 {
 				line = "  " + line
 			}
-			lines = append(lines, wrap(indent+line, lineWidth, indent+continuationIndent)...)
+			lines = append(lines, output.Wrap(indent+line, output.LineWidth, indent+output.ContinuationIndent)...)
 		}
 	}
 	return lines

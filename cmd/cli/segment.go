@@ -7,10 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-func segmentCommand(c *Client, printer *Printer) *cobra.Command {
+func segmentCommand(c *Client, printer *output.Printer) *cobra.Command {
 	l := &segmentList{lister: newLister(c, printer), word: groupNoun(), hasCountKeys: true}
 	list := l.stateCommand("List the segments", l.run)
 	l.addGroupFlag(list, "only the segments with this `group`, and in them only its links")
@@ -20,7 +21,7 @@ func segmentCommand(c *Client, printer *Printer) *cobra.Command {
 }
 
 // segmentNoun builds "segment" around a program's own list command.
-func segmentNoun(c *Client, printer *Printer, word groupTermAndRPCs, list *cobra.Command) *cobra.Command {
+func segmentNoun(c *Client, printer *output.Printer, word groupTermAndRPCs, list *cobra.Command) *cobra.Command {
 	add := verbCommand("add NAME", "Add a segment", func(command *cobra.Command, args []string) error {
 		name := args[0]
 		request := &controlplanepb.AddSegmentRequest{Name: name}
@@ -50,11 +51,11 @@ type segmentList struct {
 	hasCountKeys bool
 }
 
-func (l *segmentList) listing() listing {
+func (l *segmentList) listing() output.Listing {
 	counts := l.word.columnHeading + "_COUNT LINK_COUNT"
-	return listing{
-		documentKey: "segments", columns: "SEGMENT " + l.word.pluralHeading + " LINKS " + counts,
-		wideColumns: counts, upstreamWideColumns: counts, listColumns: "GROUPS LINKS",
+	return output.Listing{
+		DocumentKey: "segments", Columns: "SEGMENT " + l.word.pluralHeading + " LINKS " + counts,
+		WideColumns: counts, UpstreamWideColumns: counts, ListColumns: "GROUPS LINKS",
 	}
 }
 
@@ -74,15 +75,15 @@ func (l *segmentList) run(command *cobra.Command) error {
 		}
 	}
 	list := l.listing()
-	list.heading = countText(len(segments), "segment")
+	list.Heading = output.CountText(len(segments), "segment")
 	for _, segment := range segments {
 		groups := segment.GetDomains()
 		edges := xslices.Map(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) string { return pairText(edge.GetDomainA(), edge.GetDomainB()) })
 		var entry any = segment
 		if l.hasCountKeys {
-			entry = extended{segment, map[string]any{"group_count": len(groups), "link_count": len(edges)}}
+			entry = output.Extend(segment, map[string]any{"group_count": len(groups), "link_count": len(edges)})
 		}
-		list.add(entry, segment.GetName(), l.wordsCell(groups, absent), l.wordsCell(edges, absent), strconv.Itoa(len(groups)), strconv.Itoa(len(edges)))
+		list.Add(entry, segment.GetName(), l.wordsCell(groups, output.Absent), l.wordsCell(edges, output.Absent), strconv.Itoa(len(groups)), strconv.Itoa(len(edges)))
 	}
 	return l.print(command, list)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/sidecar/process"
@@ -59,7 +60,7 @@ func newStepAsideCommand() *cobra.Command {
 				return exit.WithCode(exit.NotConverged, err)
 			}
 			if err == nil {
-				_, err = fmt.Fprintln(command.OutOrStdout(), printable(outcome))
+				_, err = fmt.Fprintln(command.OutOrStdout(), output.Printable(outcome))
 			}
 			return err
 		},

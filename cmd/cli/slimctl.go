@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/southbound/linkkey"
@@ -17,7 +18,7 @@ var upstreamFilterNames = filterNames{origin: "origin-node-id", originShorthand:
 
 // slimctlCommands builds the nouns of slimctl, which have only upstream's verbs and flags.
 func slimctlCommands(options Options) []*cobra.Command {
-	c, printer := NewClient(slimctlProgram, options.Server), NewPrinter(UpstreamStyle)
+	c, printer := NewClient(slimctlProgram, options.Server), output.NewPrinter(output.UpstreamStyle)
 	// Upstream's tables summarise nothing, so each list is verbose.
 	verboseLister := func() *lister { return &lister{client: c, printer: printer, verbose: true} }
 	segments := &segmentList{lister: verboseLister(), word: domainNoun()}
@@ -34,7 +35,7 @@ func slimctlCommands(options Options) []*cobra.Command {
 	}
 	addConnectionFlags(nouns, c, options.ConnectionFlags)
 	for _, noun := range nouns {
-		printer.Format.define(noun, "") // Upstream's -o is the origin.
+		printer.Format.AddFlag(noun, "") // Upstream's -o is the origin.
 		addExamples(noun, slimctlExamples)
 		makeInterruptible(noun, c, nil)
 	}
@@ -42,12 +43,12 @@ func slimctlCommands(options Options) []*cobra.Command {
 }
 
 // upstreamGroupCommand builds slimctl's "domain" or "group" around its list command.
-func upstreamGroupCommand(c *Client, printer *Printer, word groupTermAndRPCs, list *cobra.Command) *cobra.Command {
+func upstreamGroupCommand(c *Client, printer *output.Printer, word groupTermAndRPCs, list *cobra.Command) *cobra.Command {
 	add := addSecretCommand(c, word, func(command *cobra.Command, name, secret string) error {
 		// The response of upstream's RPC has no field for a warning, so warn of a guessable secret here.
 		// The server refuses a secret that is too short.
 		if len(secret) >= fsm.MinSecretBytes && linkkey.Guessable(secret) {
-			warn(command, linkkey.GuessableWarning(name))
+			output.Warn(command, linkkey.GuessableWarning(name))
 		}
 		action, text := "add "+word.singular+" "+name, fmt.Sprintf("%s '%s' added", word.capitalized, name)
 		request := &controlplanepb.AddDomainRequest{DomainName: name, Secret: secret}
@@ -60,7 +61,7 @@ func upstreamGroupCommand(c *Client, printer *Printer, word groupTermAndRPCs, li
 }
 
 // removeUpstreamGroup removes a group or a domain. It warns if there was none, since upstream's call takes any name.
-func removeUpstreamGroup(c *Client, printer *Printer, command *cobra.Command, word groupTermAndRPCs, name string) error {
+func removeUpstreamGroup(c *Client, printer *output.Printer, command *cobra.Command, word groupTermAndRPCs, name string) error {
 	action := "remove " + word.singular + " " + name
 	before, err := fetchGroups(c, command, action, word)
 	if err != nil {
@@ -69,7 +70,7 @@ func removeUpstreamGroup(c *Client, printer *Printer, command *cobra.Command, wo
 	request := &controlplanepb.RemoveDomainRequest{DomainName: name}
 	err = submitAndPrint(c, printer, command, action, request, word.remove, removedText(word, name), name)
 	if err == nil && !slices.Contains(xslices.Map(before, (*controlplanepb.DomainEntry).GetDomainName), name) {
-		warn(command, word.singular+" '"+printable(name)+"' was not there")
+		output.Warn(command, word.singular+" '"+output.Printable(name)+"' was not there")
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -24,13 +25,13 @@ func upstreamNodeListCommand(l *lister) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		list := listing{
-			documentKey: "nodes", columns: "NODE_ID DOMAIN STATUS ENDPOINT PUBLIC_ENDPOINT TLS AUTH", upstreamWideColumns: "TLS AUTH",
-			heading: countText(len(nodes), "node") + " registered",
+		list := output.Listing{
+			DocumentKey: "nodes", Columns: "NODE_ID DOMAIN STATUS ENDPOINT PUBLIC_ENDPOINT TLS AUTH", UpstreamWideColumns: "TLS AUTH",
+			Heading: output.CountText(len(nodes), "node") + " registered",
 		}
 		for _, node := range nodes {
 			warnOfDuplicate(command, node)
-			list.add(node.GetEntry(), upstreamNodeCells(node.GetEntry())...)
+			list.Add(node.GetEntry(), upstreamNodeCells(node.GetEntry())...)
 		}
 		return l.print(command, list)
 	})
@@ -46,12 +47,12 @@ func upstreamNodeCells(entry *controlplanepb.NodeEntry) []string {
 		state = "NotConnected"
 	}
 	if len(entry.GetConnections()) == 0 {
-		return []string{entry.GetId(), entry.GetDomain(), state, absent, absent, absent, absent}
+		return []string{entry.GetId(), entry.GetDomain(), state, output.Absent, output.Absent, output.Absent, output.Absent}
 	}
 	first := entry.GetConnections()[0]
 	return []string{
-		entry.GetId(), entry.GetDomain(), state, first.GetEndpoint(), optionalText(first.ExternalEndpoint),
-		strconv.FormatBool(first.GetTlsRequired()), enumText(first.GetAuthMethod()),
+		entry.GetId(), entry.GetDomain(), state, first.GetEndpoint(), output.OptionalText(first.ExternalEndpoint),
+		strconv.FormatBool(first.GetTlsRequired()), output.EnumText(first.GetAuthMethod()),
 	}
 }
 
@@ -75,11 +76,11 @@ func (l *linkList) runUpstream(command *cobra.Command) error {
 	list := linkListing(false)
 	for _, link := range links {
 		if l.filter.all || link.GetStatus() == controlplanepb.LinkStatus_LINK_STATUS_APPLIED {
-			list.add(link, link.GetLinkId(), link.GetSourceNodeId(), link.GetDestNodeId(), link.GetDestEndpoint(),
-				statusText(link.GetStatus()), secondsText(link.GetLastUpdated()), orAbsent(link.GetStatusMsg()))
+			list.Add(link, link.GetLinkId(), link.GetSourceNodeId(), link.GetDestNodeId(), link.GetDestEndpoint(),
+				output.StatusText(link.GetStatus()), output.SecondsText(link.GetLastUpdated()), output.OrAbsent(link.GetStatusMsg()))
 		}
 	}
-	list.heading = fmt.Sprintf("Links: %d (%s)", len(list.items), l.filter.statusesText())
+	list.Heading = fmt.Sprintf("Links: %d (%s)", len(list.Items), l.filter.statusesText())
 	return l.print(command, list)
 }
 
@@ -102,7 +103,7 @@ func (l *routeList) runUpstream(command *cobra.Command) error {
 		return err
 	}
 	list := routeListing()
-	list.heading = fmt.Sprintf("Routes: %d (%s)", routes.listed, l.filter.statusesText())
+	list.Heading = fmt.Sprintf("Routes: %d (%s)", routes.listed, l.filter.statusesText())
 	return l.finish(command, routes.writer, list)
 }
 
@@ -112,12 +113,12 @@ func upstreamGroupListCommand(l *lister, word groupTermAndRPCs) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		list := listing{
-			documentKey: word.singular + "s", columns: word.columnHeading + " NODES NODE_COUNT", upstreamWideColumns: "NODE_COUNT",
-			heading: countText(len(groups), word.singular),
+		list := output.Listing{
+			DocumentKey: word.singular + "s", Columns: word.columnHeading + " NODES NODE_COUNT", UpstreamWideColumns: "NODE_COUNT",
+			Heading: output.CountText(len(groups), word.singular),
 		}
 		for _, group := range groups {
-			list.add(group, group.GetDomainName(), l.wordsCell(group.GetNodes(), noNodesCell), strconv.Itoa(len(group.GetNodes())))
+			list.Add(group, group.GetDomainName(), l.wordsCell(group.GetNodes(), noNodesCell), strconv.Itoa(len(group.GetNodes())))
 		}
 		return l.print(command, list)
 	})

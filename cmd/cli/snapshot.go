@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -21,13 +22,13 @@ const sourceHelp = "FILE may be a pipe, \"-\" for standard input, or a URL. " +
 	"s3://BUCKET/PATH is the newest snapshot that a replica has uploaded there; " +
 	"if that path has several clusters or histories, name one object. " + bucketHelp
 
-func snapshotCommand(c *Client, printer *Printer) *cobra.Command {
+func snapshotCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"},
 		snapshotSaveCommand(c, printer), snapshotListCommand(c, printer), snapshotInspectCommand(c, printer),
 		snapshotRestoreCommand(c, printer), archiveCommand())
 }
 
-func snapshotInspectCommand(c *Client, printer *Printer) *cobra.Command {
+func snapshotInspectCommand(c *Client, printer *output.Printer) *cobra.Command {
 	inspect := &cobra.Command{
 		Use:   "inspect FILE",
 		Short: "Check a saved state and say what it holds",
@@ -41,7 +42,7 @@ func snapshotInspectCommand(c *Client, printer *Printer) *cobra.Command {
 			}
 			if wrong := (*fsm.StateError)(nil); errors.As(err, &wrong) {
 				for _, problem := range wrong.Problems {
-					fmt.Fprintln(command.ErrOrStderr(), printable(problem))
+					fmt.Fprintln(command.ErrOrStderr(), output.Printable(problem))
 				}
 				return fmt.Errorf("%s: %w: %d problems", file.name(), fsm.ErrSnapshot, len(wrong.Problems))
 			}
@@ -74,27 +75,27 @@ func snapshotInfoProto(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 
 func warnOfSnapshot(command *cobra.Command, info *slimcppb.SnapshotInfo) {
 	if info.GetWarning() != "" {
-		warn(command, strings.Split(info.GetWarning(), "\n")...)
+		output.Warn(command, strings.Split(info.GetWarning(), "\n")...)
 	}
 }
 
-func printSnapshot(printer *Printer, command *cobra.Command, path, heading string, info *slimcppb.SnapshotInfo) error {
+func printSnapshot(printer *output.Printer, command *cobra.Command, path, heading string, info *slimcppb.SnapshotInfo) error {
 	warnOfSnapshot(command, info)
 	return printer.Message(command, snapshotText(printer, heading, info), info, path)
 }
 
-func snapshotText(printer *Printer, heading string, info *slimcppb.SnapshotInfo) string {
+func snapshotText(printer *output.Printer, heading string, info *slimcppb.SnapshotInfo) string {
 	var records, keys []string
 	for _, kind := range info.GetRecords() {
 		switch count := fmt.Sprintf("%s: %d", kind.GetKind(), kind.GetCount()); {
 		case kind.GetKind() != "secrets" && strings.Contains(kind.GetKind(), "secrets"): // Always show how the secrets are stored: a restore needs the keys of encrypted secrets, and the file lacks redacted ones.
 			keys = append(keys, count)
-		case printer.Format == formatWide || slices.Contains(mainRecordKinds, kind.GetKind()):
+		case printer.Format == output.Wide || slices.Contains(mainRecordKinds, kind.GetKind()):
 			records = append(records, count)
 		}
 	}
-	facts := []string{"cluster: " + orAbsent(info.GetClusterId()), "last change: " + nanosText(info.GetTimeUnixNanos()), strings.Join(records, ", ")}
-	text := indented(heading, append(facts, keys...))
+	facts := []string{"cluster: " + output.OrAbsent(info.GetClusterId()), "last change: " + output.NanosText(info.GetTimeUnixNanos()), strings.Join(records, ", ")}
+	text := output.Indented(heading, append(facts, keys...))
 	text += printer.OnlyWide("  generation: %d, index: %d, term: %d, schema: %d\n", info.GetGeneration(), info.GetIndex(), info.GetTerm(), info.GetSchema())
 	return text + replacedStateText(info.GetReplaced())
 }
@@ -113,10 +114,10 @@ func replacedStateText(replaced *slimcppb.ReplacedState) string {
 	}
 	text := ""
 	if replaced.GetProblem() != "" {
-		text = printable("The state before the restore is in no file: "+replaced.GetProblem()) + "\n"
+		text = output.Printable("The state before the restore is in no file: "+replaced.GetProblem()) + "\n"
 	}
 	if len(places) > 0 {
-		text += indented("To undo this, restore", places)
+		text += output.Indented("To undo this, restore", places)
 	}
 	return text
 }

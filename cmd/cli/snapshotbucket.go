@@ -14,6 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/blocking"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/server/backup/bucket"
@@ -57,7 +58,7 @@ func storageSettings(ctx context.Context, command *cobra.Command) (settings conf
 	return settings, nil
 }
 
-func snapshotListCommand(c *Client, printer *Printer) *cobra.Command {
+func snapshotListCommand(c *Client, printer *output.Printer) *cobra.Command {
 	var withVersions bool
 	l := newLister(c, printer)
 	command := &cobra.Command{
@@ -77,9 +78,9 @@ func snapshotListCommand(c *Client, printer *Printer) *cobra.Command {
 				}
 				newest, err := newestOfEachHistory(ctx, storage, objects)
 				if err != nil {
-					warn(command, "the path may have further histories: "+oneLine(err.Error()))
+					output.Warn(command, "the path may have further histories: "+output.OneLine(err.Error()))
 				}
-				return l.print(command, objectListing(objects, newest, printer.Format == formatWide))
+				return l.print(command, objectListing(objects, newest, printer.Format == output.Wide))
 			})
 		},
 	}
@@ -89,10 +90,10 @@ func snapshotListCommand(c *Client, printer *Printer) *cobra.Command {
 	return withBucketFlags(command)
 }
 
-func objectListing(objects, newest []bucket.Object, isWide bool) listing {
-	list := listing{
-		documentKey: "snapshots", columns: "URL STORED CLUSTER GENERATION INDEX SIZE NOTE", wideColumns: "URL",
-		heading: fmt.Sprintf("%d snapshot(s)", len(objects)),
+func objectListing(objects, newest []bucket.Object, isWide bool) output.Listing {
+	list := output.Listing{
+		DocumentKey: "snapshots", Columns: "URL STORED CLUSTER GENERATION INDEX SIZE NOTE", WideColumns: "URL",
+		Heading: fmt.Sprintf("%d snapshot(s)", len(objects)),
 	}
 	isNewest := map[string]bool{}
 	for _, object := range newest {
@@ -105,14 +106,14 @@ func objectListing(objects, newest []bucket.Object, isWide bool) listing {
 		} else if object.BeforeRestore {
 			note = "before a restore"
 		}
-		list.add(map[string]any{
+		list.Add(map[string]any{
 			"url": object.URL, "cluster_id": object.ClusterID, "generation": object.Generation, "index": object.Index,
 			"stored": stored, "bytes": object.Size, "newest": isNewest[object.URL], "before_restore": object.BeforeRestore,
 		}, object.URL, stored, object.ClusterID, strconv.FormatUint(object.Generation, 10), strconv.FormatUint(object.Index, 10),
-			bytesText(object.Size), orAbsent(note))
+			output.BytesText(object.Size), output.OrAbsent(note))
 	}
 	if len(objects) > 0 && !isWide {
-		list.footer = []string{"-o wide shows the URLs, and -o name only them."}
+		list.Footer = []string{"-o wide shows the URLs, and -o name only them."}
 	}
 	return list
 }
@@ -238,7 +239,7 @@ func chooseObject(ctx context.Context, command *cobra.Command, storage *bucket.S
 		if i >= len(newest)-maxDescribedHistories {
 			facts = append(facts, describeObject(ctx, storage, object.URL))
 		}
-		fmt.Fprint(command.ErrOrStderr(), indented(object.URL, facts))
+		fmt.Fprint(command.ErrOrStderr(), output.Indented(object.URL, facts))
 	}
 	if len(clusters) < len(newest) {
 		return "", fmt.Errorf("it has %d histories, as after a recovery from an old disk: "+
@@ -251,9 +252,9 @@ func chooseObject(ctx context.Context, command *cobra.Command, storage *bucket.S
 func describeObject(ctx context.Context, storage *bucket.Storage, url string) string {
 	info, err := inspectObject(ctx, storage, url)
 	if err != nil {
-		return oneLine(err.Error())
+		return output.OneLine(err.Error())
 	}
-	counts := []string{"last change: " + nanosText(snapshotInfoProto(info).GetTimeUnixNanos())}
+	counts := []string{"last change: " + output.NanosText(snapshotInfoProto(info).GetTimeUnixNanos())}
 	for _, kind := range info.Records {
 		if slices.Contains(mainRecordKinds, kind.Kind) {
 			counts = append(counts, fmt.Sprintf("%s: %d", kind.Kind, kind.Count))

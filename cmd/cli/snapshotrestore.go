@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -19,11 +20,11 @@ const snapshotChunkBytes = 256 << 10
 // snapshotRestore is "snapshot restore".
 type snapshotRestore struct {
 	client        *Client
-	printer       *Printer
+	printer       *output.Printer
 	force, dryRun bool
 }
 
-func snapshotRestoreCommand(c *Client, printer *Printer) *cobra.Command {
+func snapshotRestoreCommand(c *Client, printer *output.Printer) *cobra.Command {
 	r := &snapshotRestore{client: c, printer: printer}
 	restore := &cobra.Command{
 		Use:   "restore FILE",
@@ -63,8 +64,8 @@ func (r *snapshotRestore) run(command *cobra.Command, file checkedSnapshot) erro
 	err := r.client.Connect(command, defaultLongWait, "restore "+file.name(), func(ctx context.Context, api API) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		var sent byteCount
-		defer showProgress(command, func() string { return "Restoring: " + sent.String() + " of " + bytesText(file.size) + " sent" })()
+		var sent output.ByteCount
+		defer output.ShowProgress(command, func() string { return "Restoring: " + sent.String() + " of " + output.BytesText(file.size) + " sent" })()
 		if answer, err = sendSnapshot(ctx, api, io.TeeReader(file.reader(), &sent), options); err != nil && progress.HasSent() {
 			return WithoutFailover(err)
 		}
@@ -73,14 +74,14 @@ func (r *snapshotRestore) run(command *cobra.Command, file checkedSnapshot) erro
 	if err != nil {
 		// Only a gRPC error can leave the outcome unknown. If reading the file failed, nothing was restored.
 		if _, answered := status.FromError(err); answered && progress.isOutcomeUnknown(err) {
-			warn(command, access...)
+			output.Warn(command, access...)
 			return unknownOutcome(err)
 		}
 		return err
 	}
 	info := withWarnings(answer.GetInfo(), access)
 	warnOfSnapshot(command, info)
-	changed := extended{info, map[string]any{"changed": true}} // Every restore begins a new generation.
+	changed := output.Extend(info, map[string]any{"changed": true}) // Every restore begins a new generation.
 	return r.printer.Message(command, snapshotText(r.printer, "Restored "+file.name()+", the state is now", info), changed, path)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/server/backup/bucket"
@@ -25,11 +26,11 @@ const standardOutput = "-"
 // snapshotSave is "snapshot save".
 type snapshotSave struct {
 	client               *Client
-	printer              *Printer
+	printer              *output.Printer
 	stale, redact, force bool
 }
 
-func snapshotSaveCommand(c *Client, printer *Printer) *cobra.Command {
+func snapshotSaveCommand(c *Client, printer *output.Printer) *cobra.Command {
 	s := &snapshotSave{client: c, printer: printer}
 	save := &cobra.Command{
 		Use:   "save FILE",
@@ -55,7 +56,7 @@ func (s *snapshotSave) run(command *cobra.Command, path string) error {
 	}
 	var info fsm.SnapshotInfo
 	toOutput := isStandardOutput(path, command.OutOrStdout())
-	if toOutput && isTerminal(command.OutOrStdout()) {
+	if toOutput && output.IsTerminal(command.OutOrStdout()) {
 		return exit.UsageErrorf("a snapshot is binary and holds secrets, so it is not written to a terminal: name a file, or redirect the output")
 	}
 	err := s.client.Connect(command, defaultLongWait, "save snapshot", func(ctx context.Context, api API) error {
@@ -65,8 +66,8 @@ func (s *snapshotSave) run(command *cobra.Command, path string) error {
 		if err != nil {
 			return err
 		}
-		var received byteCount
-		defer showProgress(command, func() string { return "Saving: " + received.String() })()
+		var received output.ByteCount
+		defer output.ShowProgress(command, func() string { return "Saving: " + received.String() })()
 		receive := func(w io.Writer) error { return receiveSnapshot(io.MultiWriter(w, &received), stream) }
 		if s.redact {
 			receive = withoutSecrets(receive)
@@ -115,7 +116,7 @@ func isStandardOutput(path string, out io.Writer) bool {
 	if path == standardOutput {
 		return true
 	}
-	file := fileOf(out)
+	file := output.FileOf(out)
 	if file == nil {
 		return false
 	}

@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 // The gRPC metadata of the northbound API that requests a stale read, and reports the answer's index and age.
@@ -89,7 +91,7 @@ func (f *staleReadInfo) printAge(w io.Writer) {
 	if ms, err := strconv.ParseInt(strings.Join(header.Get(ageKey), ","), 10, 64); err == nil {
 		age = (time.Duration(ms) * time.Millisecond).String()
 	}
-	fmt.Fprintf(w, "As of index %s, at most %s old\n", printable(header.Get(indexKey)[0]), age)
+	fmt.Fprintf(w, "As of index %s, at most %s old\n", output.Printable(header.Get(indexKey)[0]), age)
 }
 
 func (f *staleReadInfo) record(event stats.RPCStats) {

@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/text/nearest"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -25,14 +26,14 @@ const defaultWait = time.Minute
 // fleetCheck is "status".
 type fleetCheck struct {
 	client   *Client
-	printer  *Printer
+	printer  *output.Printer
 	wait     bool
 	expected statusCriteria
 	group    groupFilter
 	verbose  verboseFlag
 }
 
-func statusCommand(c *Client, printer *Printer) *cobra.Command {
+func statusCommand(c *Client, printer *output.Printer) *cobra.Command {
 	s := &fleetCheck{client: c, printer: printer}
 	command := &cobra.Command{
 		Use:   "status",
@@ -235,8 +236,8 @@ func verdictWords(answer *slimcppb.ConvergenceResponse) string {
 	return "Not converged"
 }
 
-func statusHeading(printer *Printer, answer *slimcppb.ConvergenceResponse) string {
-	asides := formatNonZero(", %d departed", answer.GetDepartedNodes()) + formatNonZero(", %d with a sidecar", answer.GetHeldNodes())
+func statusHeading(printer *output.Printer, answer *slimcppb.ConvergenceResponse) string {
+	asides := output.FormatNonZero(", %d departed", answer.GetDepartedNodes()) + output.FormatNonZero(", %d with a sidecar", answer.GetHeldNodes())
 	// The totals include departed nodes, and the links that are missing because a group has no node.
 	// Otherwise the counts would look complete after a site is lost.
 	heading := fmt.Sprintf("%s%s: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",
@@ -247,5 +248,5 @@ func statusHeading(printer *Printer, answer *slimcppb.ConvergenceResponse) strin
 	if answer.GetWaitingPairs() == 1 {
 		return heading + ", 1 pair of groups waits for a node"
 	}
-	return heading + formatNonZero(", %d pairs of groups wait for a node", answer.GetWaitingPairs())
+	return heading + output.FormatNonZero(", %d pairs of groups wait for a node", answer.GetWaitingPairs())
 }

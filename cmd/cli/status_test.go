@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -53,7 +54,7 @@ func TestStatusBeginsWithItsVerdict(t *testing.T) {
 		{&slimcppb.ConvergenceResponse{Busy: new(true), Summary: risk(slimcppb.Impact_IMPACT_UNKNOWN.Enum())}, "Messages at risk"},
 		{&slimcppb.ConvergenceResponse{Summary: risk(nil)}, "Messages at risk"},
 	} {
-		if got := statusHeading(NewPrinter(SlimCPStyle), c.answer); !strings.HasPrefix(got, c.want+": 0 of 0 nodes") {
+		if got := statusHeading(output.NewPrinter(output.SlimCPStyle), c.answer); !strings.HasPrefix(got, c.want+": 0 of 0 nodes") {
 			t.Errorf("%v gives %q, want %q", c.answer, got, c.want)
 		}
 	}

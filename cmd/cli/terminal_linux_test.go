@@ -17,6 +17,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
@@ -98,9 +99,9 @@ func TestOnlyATerminalGetsSentencesWrapped(t *testing.T) {
 	isolate(t)
 	t.Setenv("TERM", "xterm")
 	const line = "config explain sessions"
-	longest := func(text string) int { return slices.Max(xslices.Map(strings.Split(text, "\n"), runeCount)) }
+	longest := func(text string) int { return slices.Max(xslices.Map(strings.Split(text, "\n"), output.RuneCount)) }
 	shown, piped := onTerminal(t, Options{}, line), run(t, Options{}, strings.Fields(line)...).stdout
-	if longest(shown) > lineWidth || longest(piped) <= lineWidth || !slices.Equal(strings.Fields(shown), strings.Fields(piped)) {
+	if longest(shown) > output.LineWidth || longest(piped) <= output.LineWidth || !slices.Equal(strings.Fields(shown), strings.Fields(piped)) {
 		t.Errorf("a terminal got\n%s\nand a pipe\n%s", shown, piped)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -19,13 +20,13 @@ import (
 // topologyApply is "topology apply".
 type topologyApply struct {
 	client                  *Client
-	printer                 *Printer
+	printer                 *output.Printer
 	file                    string
 	force, dryRun, exitCode bool
 	ifIndex                 uint64
 }
 
-func topologyCommand(c *Client, printer *Printer) *cobra.Command {
+func topologyCommand(c *Client, printer *output.Printer) *cobra.Command {
 	a := &topologyApply{client: c, printer: printer}
 	apply := &cobra.Command{
 		Use:   "apply FILE",
@@ -62,13 +63,13 @@ func topologyCommand(c *Client, printer *Printer) *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "topology", Short: "The fleet configuration as a file: topology, rules for names, limits"}, apply, show)
 }
 
-func showTopology(c *Client, printer *Printer, command *cobra.Command) error {
+func showTopology(c *Client, printer *output.Printer, command *cobra.Command) error {
 	answer, err := c.Fetch(command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, API.GetFleetConfig)
 	if err != nil {
 		return err
 	}
 	segments := slices.Concat(answer.GetConfig().GetTopology().GetSegments(), answer.GetCommandSegments())
-	return Print(command, answer.GetFile(), printer.Format.document(answer), xslices.Map(segments, (*slimcppb.Segment).GetName)...)
+	return output.Print(command, answer.GetFile(), printer.Format.Document(answer), xslices.Map(segments, (*slimcppb.Segment).GetName)...)
 }
 
 // changeLines describes what a new fleet configuration would change: a line for each key that differs,
@@ -88,7 +89,7 @@ func (a *topologyApply) run(command *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	warn(command, settings.Warnings...)
+	output.Warn(command, settings.Warnings...)
 	wanted := settings.Fleet()
 	if command.Flags().Changed("if-index") { // Check --if-index in the client too, since a dry run ignores it.
 		active, err := a.client.Fetch(command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, API.GetFleetConfig)
@@ -102,8 +103,8 @@ func (a *topologyApply) run(command *cobra.Command) error {
 	if err != nil || a.dryRun {
 		return err
 	}
-	if changes := changeLines(preview); a.printer.Format.isHumanReadable() && len(changes) > 0 {
-		fmt.Fprint(command.OutOrStdout(), a.printer.DisplayText(command.OutOrStdout(), indented("Fleet configuration changes:", changes)))
+	if changes := changeLines(preview); a.printer.Format.IsHumanReadable() && len(changes) > 0 {
+		fmt.Fprint(command.OutOrStdout(), a.printer.DisplayText(command.OutOrStdout(), output.Indented("Fleet configuration changes:", changes)))
 	}
 	answer, err := a.client.Submit(command, "apply "+a.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: a.force, IfIndex: a.ifIndex}, API.ApplyFleetConfig)
 	if err != nil {
@@ -119,13 +120,13 @@ func (a *topologyApply) run(command *cobra.Command) error {
 // preview fetches what a fleet configuration would change, and prints it in a dry run.
 func (a *topologyApply) preview(command *cobra.Command, wanted *slimcppb.FleetConfig) (*slimcppb.PreviewFleetConfigResponse, error) {
 	answer, err := a.client.Fetch(command, "compare "+a.file, &slimcppb.PreviewFleetConfigRequest{Config: wanted}, API.PreviewFleetConfig)
-	warn(command, answer.GetWarnings()...)
+	output.Warn(command, answer.GetWarnings()...)
 	if err != nil || !a.dryRun {
 		return answer, err
 	}
 	text := "Fleet configuration is already active\n"
 	if answer.GetChanged() {
-		text = indented("Fleet configuration would change"+a.printer.OnlyWide(" (compared at log index %d)", answer.GetIndex())+":", changeLines(answer))
+		text = output.Indented("Fleet configuration would change"+a.printer.OnlyWide(" (compared at log index %d)", answer.GetIndex())+":", changeLines(answer))
 	}
 	if err := a.printer.Message(command, text, answer, a.file); err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 // Dialect selects the terms and flags of a program: slim-cp's or slimctl's.
@@ -48,7 +49,7 @@ func NewCommands(options Options) []*cobra.Command {
 
 // slimCPCommands builds the nouns of slim-cp.
 func slimCPCommands(options Options) []*cobra.Command {
-	c, printer := NewClient(slimCPProgram, options.Server), NewPrinter(SlimCPStyle)
+	c, printer := NewClient(slimCPProgram, options.Server), output.NewPrinter(output.SlimCPStyle)
 	nouns := []*cobra.Command{
 		nodeCommand(c, printer),
 		connectionCommand(c, printer),
@@ -77,7 +78,7 @@ func slimCPCommands(options Options) []*cobra.Command {
 	// These commands contact no control plane, so they get no connection flags.
 	nouns = append(nouns, contextCommand(printer), replicaConfigCommand(printer), troubleshootCommand())
 	for _, noun := range nouns {
-		printer.Format.define(noun, "o")
+		printer.Format.AddFlag(noun, "o")
 		addExamples(noun, slimCPExamples)
 		makeInterruptible(noun, c, options.Offline)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/text/nearest"
 	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 )
@@ -52,7 +53,7 @@ func printSectionList(command *cobra.Command, sections []troubleshooting.Section
 		text.WriteString("  " + section.Name + "\n")
 	}
 	text.WriteString("\n\"" + troubleshootPrefix + "SECTION\" prints one of these.\n")
-	return writeOutput(command, strings.TrimPrefix(text.String(), "\n"), sectionNames(sections), sectionNames(sections))
+	return output.Write(command, strings.TrimPrefix(text.String(), "\n"), sectionNames(sections), sectionNames(sections))
 }
 
 // printHelpFor prints the section that a query leads to, or lists the sections if there are several. A
@@ -67,12 +68,12 @@ func printHelpFor(command *cobra.Command, query string) error {
 		return printSectionList(command, found)
 	}
 	section := found[0]
-	text := sectionText(section, paletteOf(command.OutOrStdout()))
+	text := sectionText(section, output.PaletteOf(command.OutOrStdout()))
 	if code, _ := troubleshooting.FindCode(query); code.Meaning != "" {
-		text = strings.Join(wrap(code.Name+": "+code.Meaning, lineWidth, continuationIndent), "\n") + "\n\n" + text
+		text = strings.Join(output.Wrap(code.Name+": "+code.Meaning, output.LineWidth, output.ContinuationIndent), "\n") + "\n\n" + text
 	}
 	document := map[string]any{"name": section.Name, "title": section.Title, "text": sectionText(section, false)}
-	return writeOutput(command, text, document, []string{section.Name})
+	return output.Write(command, text, document, []string{section.Name})
 }
 
 // troubleshootCommandFor turns a finding's reference to the manual into the "slim-cp troubleshoot" command that

@@ -1,6 +1,10 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
+)
 
 // verboseFlag is the value of a command's --verbose.
 type verboseFlag bool
@@ -10,4 +14,6 @@ func (v *verboseFlag) define(command *cobra.Command, usage string) {
 }
 
 // isOn reports whether the output is verbose (--verbose or -o wide), so that nothing is summarised.
-func (v *verboseFlag) isOn(printer *Printer) bool { return bool(*v) || printer.Format == formatWide }
+func (v *verboseFlag) isOn(printer *output.Printer) bool {
+	return bool(*v) || printer.Format == output.Wide
+}

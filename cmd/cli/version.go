@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 // Release is this program's version number. It equals the newest version in CHANGELOG.md.
@@ -54,7 +56,7 @@ func buildCommit(build *debug.BuildInfo) string {
 func AddVersion(root *cobra.Command, version string) {
 	root.Version = version
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
-	chosen := formatTable
+	chosen := output.Table
 	command := &cobra.Command{
 		Use:     "version",
 		Short:   "Print the version",
@@ -62,13 +64,13 @@ func AddVersion(root *cobra.Command, version string) {
 		Args:    cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			text, platform := root.Name()+" "+version, runtime.GOOS+"/"+runtime.GOARCH
-			if chosen == formatWide {
+			if chosen == output.Wide {
 				text += " " + runtime.Version() + " " + platform
 			}
-			return Print(command, text+"\n",
+			return output.Print(command, text+"\n",
 				map[string]any{"program": root.Name(), "version": version, "go_version": runtime.Version(), "platform": platform}, version)
 		},
 	}
-	chosen.define(command, "o")
+	chosen.AddFlag(command, "o")
 	root.AddCommand(command)
 }

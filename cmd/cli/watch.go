@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -36,7 +37,7 @@ func (l *lister) addWatchFlag(command *cobra.Command) {
 // listWatch repeats a list command whenever the state changes. Routes, groups and segments are computed
 // from many objects, so events alone could not keep them up to date.
 type listWatch struct {
-	format     format
+	format     output.Format
 	command    *cobra.Command
 	runList    func() error
 	out        io.Writer
@@ -92,12 +93,12 @@ func (w *listWatch) print() error {
 	case last == nil:
 	case text == *last:
 		return nil
-	case w.format == formatYAML:
+	case w.format == output.YAML:
 		text = "---\n" + text
-	case w.format.isHumanReadable() && w.rows(*last) == "": // The last list was empty, so print the whole table with its column names.
-	case w.format != formatJSON && w.format != formatProtoJSON:
+	case w.format.IsHumanReadable() && w.rows(*last) == "": // The last list was empty, so print the whole table with its column names.
+	case w.format != output.JSON && w.format != output.ProtoJSON:
 		text = w.rowsOnlyIn(*last, text, "- ", false) + w.rowsOnlyIn(text, *last, "+ ", true)
-		if text != "" && w.format.isHumanReadable() {
+		if text != "" && w.format.IsHumanReadable() {
 			text = time.Now().UTC().Format("\n"+time.RFC3339+"\n") + text
 		}
 	}
@@ -113,10 +114,10 @@ func (w *listWatch) rowsOnlyIn(list, other, prefix string, added bool) string {
 		known[cells(row)] = true
 	}
 	var text strings.Builder
-	prefix = paletteOf(w.out).paint(verdictColour(added), prefix)
+	prefix = output.PaletteOf(w.out).Paint(output.VerdictColour(added), prefix)
 	for row := range strings.Lines(w.rows(list)) {
 		if !known[cells(row)] {
-			text.WriteString(prefix + strings.TrimPrefix(row, cellGap))
+			text.WriteString(prefix + strings.TrimPrefix(row, output.CellGap))
 		}
 	}
 	return text.String()
@@ -124,7 +125,7 @@ func (w *listWatch) rowsOnlyIn(list, other, prefix string, added bool) string {
 
 // rows returns the rows of a printed list, without the heading, column names and rule of a table.
 func (w *listWatch) rows(list string) string {
-	if w.format.isHumanReadable() {
+	if w.format.IsHumanReadable() {
 		_, list, _ = strings.Cut(list, "--\n")
 	}
 	return list

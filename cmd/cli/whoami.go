@@ -6,10 +6,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func whoamiCommand(c *Client, printer *Printer) *cobra.Command {
+func whoamiCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "whoami",
 		Short: "Show the name and the role that a replica gives you",
@@ -19,7 +20,7 @@ func whoamiCommand(c *Client, printer *Printer) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			text := fmt.Sprintf("Name:  %s\nRole:  %s\nProof: %s\n", printable(cmp.Or(me.GetName(), "anonymous")), me.GetRole(), me.GetProof())
+			text := fmt.Sprintf("Name:  %s\nRole:  %s\nProof: %s\n", output.Printable(cmp.Or(me.GetName(), "anonymous")), me.GetRole(), me.GetProof())
 			return printer.Message(command, text, me, me.GetName())
 		},
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
@@ -66,8 +67,8 @@ func TestNoLeaderPointsToStale(t *testing.T) {
 // The record of an ended link is purged long after the next link of its groups has come up.
 func TestAPurgedLinkDoesNotReadAsItsGroupsLosingTheirs(t *testing.T) {
 	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_LINK, Id: "old", State: "REMOVED", Groups: []string{"a", "b"}}
-	for chosen, want := range map[format]string{formatTable: "a↔b REMOVED an ended link's record; a newer link may be up", formatWide: "old REMOVED"} {
-		if got := (&nodeReport{printer: &Printer{Format: chosen}}).eventText(event); !strings.HasSuffix(got, want) {
+	for chosen, want := range map[output.Format]string{output.Table: "a↔b REMOVED an ended link's record; a newer link may be up", output.Wide: "old REMOVED"} {
+		if got := (&nodeReport{printer: &output.Printer{Format: chosen}}).eventText(event); !strings.HasSuffix(got, want) {
 			t.Errorf("-o %v: got %q, want it to end with %q", chosen, got, want)
 		}
 	}

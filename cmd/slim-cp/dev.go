@@ -20,6 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/dev"
 	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 // maxDevGroups is the maximum of --groups. A full mesh of that many groups stays within the default
@@ -55,7 +56,7 @@ func newDev() *cobra.Command {
 	// The flags were defined just above; the only error is that they do not exist.
 	_ = command.MarkFlagDirname("data-dir")
 	_ = command.RegisterFlagCompletionFunc("topology", cobra.FixedCompletions([]string{"mesh", "star", "none"}, cobra.ShellCompDirectiveDefault))
-	cli.AddOutputFlag(command)
+	output.AddFlag(command)
 	command.AddCommand(
 		newDevAction("kill", "Kill a replica of the dev cluster with SIGKILL, by default the leader", "Killed"),
 		newDevAction("start", "Start a replica of the dev cluster again, by default all that do not run", "Started"),
@@ -100,7 +101,7 @@ func runDev(command *cobra.Command, options dev.Options) error {
 	return dev.Run(ctx, options, func(cluster *dev.Cluster) error {
 		described := cluster.Describe()
 		text := devBanner(cluster, cli.DevPort(ctx) == described.Port, options.DataDir != "")
-		return cli.Print(command, text, described, described.Servers()...)
+		return output.Print(command, text, described, described.Servers()...)
 	})
 }
 
@@ -193,7 +194,7 @@ func newDevAction(action, short, done string) *cobra.Command {
 				return err
 			}
 			if len(outcome.Nodes) > 0 {
-				return cli.Print(command, done+" "+strings.Join(outcome.Nodes, ", ")+"\n", outcome, outcome.Nodes...)
+				return output.Print(command, done+" "+strings.Join(outcome.Nodes, ", ")+"\n", outcome, outcome.Nodes...)
 			}
 			text := "All replicas run (to start a node or a group, name it)"
 			if len(outcome.Replicas) > 0 {
@@ -204,7 +205,7 @@ func newDevAction(action, short, done string) *cobra.Command {
 			} else {
 				text += "; " + outcome.Leader + " leads\n"
 			}
-			return cli.Print(command, text, outcome, outcome.Replicas...)
+			return output.Print(command, text, outcome, outcome.Replicas...)
 		},
 	}
 	command.Flags().IntVar(&port, "port", 0, "the first port of the dev cluster (default: that of the oldest one)")

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/cli"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/server/migrate"
 )
 
@@ -36,7 +36,7 @@ func newImport() *cobra.Command {
 	}
 	command.Flags().StringVarP(&file, "config", "c", defaultFile, "configuration `file` of the replica")
 	command.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would be imported (required)")
-	cli.AddOutputFlag(command)
+	output.AddFlag(command)
 	return command
 }
 
@@ -62,7 +62,7 @@ func previewImport(command *cobra.Command, file string) error {
 	}
 	var text strings.Builder
 	printPlan(&text, path, plan)
-	return cli.Print(command, text.String(), planDocument(path, plan), plan.Segments()...)
+	return output.Print(command, text.String(), planDocument(path, plan), plan.Segments()...)
 }
 
 func planDocument(path string, plan *migrate.Plan) map[string]any {

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/config"
 )
@@ -44,7 +44,7 @@ func newRecover() *cobra.Command {
 			}
 			var text strings.Builder
 			printRecovery(&text, recovery, options)
-			return cli.Print(command, text.String(), recoveryDocument(recovery, options), recovery.ReplicaID)
+			return output.Print(command, text.String(), recoveryDocument(recovery, options), recovery.ReplicaID)
 		},
 	}
 	command.Flags().StringVarP(&file, "config", "c", "", "configuration `file` of the replica")

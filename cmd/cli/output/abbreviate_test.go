@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"strings"
@@ -31,7 +31,7 @@ func TestBriefTexts(t *testing.T) {
 			"org/ns/app/" + id + " and org/ns/b/NULL_COMPONENT": "org/ns/app/0198c0de… and org/ns/b",
 			`run "slim-cp node forget berlin/` + id + `"`:       `run "slim-cp node forget berlin/` + id + `"`,
 		} {
-			if got := abbreviate(text); got != want {
+			if got := Abbreviate(text); got != want {
 				t.Errorf("%q became %q, want %q", text, got, want)
 			}
 		}
@@ -44,7 +44,7 @@ func TestBriefKeepsWhatOnlyContainsAnIDOrATime(t *testing.T) {
 		"Saved /var/backups/" + id, "Saved var/backups/daily/" + id + ".snapshot", "Name:  spiffe://example.org/user/" + id,
 		"file: 2026-01-02T15:04:05Z.snapshot", "berlin/NULL_COMPONENT", "acme/pay/NULL_COMPONENTledger", "acme/pay/ledger/NULL_COMPONENT/x",
 	} {
-		if got := abbreviate(text); got != text {
+		if got := Abbreviate(text); got != text {
 			t.Errorf("%q became %q", text, got)
 		}
 	}
@@ -68,7 +68,7 @@ func TestWrappingOfACellBreaksAtEverySpace(t *testing.T) {
 		`run "node forget a/1"`: `run "node|forget|a/1"`,
 		"  sessions.hold 1h":    "  sessions.hold|1h",
 	} {
-		if got := strings.Join(wrap(text, 9, ""), "|"); got != want {
+		if got := strings.Join(Wrap(text, 9, ""), "|"); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

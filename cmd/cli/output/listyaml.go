@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"cmp"
@@ -21,8 +21,8 @@ type yamlEncoder struct {
 	err   error
 }
 
-func (e *yamlEncoder) appendItem(to []byte, item listItem) ([]byte, error) {
-	to = e.appendValue(append(to, "  - "...), formatYAML.document(item.entry), len("  - "))
+func (e *yamlEncoder) appendItem(to []byte, item Item) ([]byte, error) {
+	to = e.appendValue(append(to, "  - "...), YAML.Document(item.Entry), len("  - "))
 	return to, e.err
 }
 
@@ -110,11 +110,11 @@ func isPathOrID(text string) bool {
 	return slashes > 0 || dashes >= 4
 }
 
-func (*yamlEncoder) write(out io.Writer, list listing, count int, encoded iter.Seq[[]byte]) error {
+func (*yamlEncoder) write(out io.Writer, list Listing, count int, encoded iter.Seq[[]byte]) error {
 	if count == 0 {
-		_, err := fmt.Fprintf(out, "%s: []\n", list.documentKey)
+		_, err := fmt.Fprintf(out, "%s: []\n", list.DocumentKey)
 		return err
 	}
-	_, err := fmt.Fprintf(out, "%s:\n", list.documentKey)
+	_, err := fmt.Fprintf(out, "%s:\n", list.DocumentKey)
 	return cmp.Or(err, writeBlocks(out, encoded, 0))
 }

@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"encoding/json"
@@ -8,12 +8,12 @@ import (
 
 func TestAListOfSeveralBlocksIsValidJSON(t *testing.T) {
 	const count = blockBytes / 10
-	list := listing{documentKey: "rows"}
+	list := Listing{DocumentKey: "rows"}
 	for i := range count {
-		list.add(map[string]any{"name": fmt.Sprint("row-", i)}, "x")
+		list.Add(map[string]any{"name": fmt.Sprint("row-", i)}, "x")
 	}
 	var got map[string][]any
-	if err := json.Unmarshal([]byte(printed(t, formatJSON, "", list)), &got); err != nil || len(got["rows"]) != count {
+	if err := json.Unmarshal([]byte(printed(t, JSON, "", list)), &got); err != nil || len(got["rows"]) != count {
 		t.Errorf("%d of %d rows: %v", len(got["rows"]), count, err)
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"bufio"
@@ -21,11 +21,11 @@ type ListOptions struct {
 	Watched bool
 }
 
-// listOutput prints a list. It encodes each row as it is added, and keeps only those bytes, compressed.
+// ListWriter prints a list. It encodes each row as it is added, and keeps only those bytes, compressed.
 // Nothing is written before the list is whole: a list that fails then prints nothing and can be fetched
 // from another replica, and a slow reader, such as a pager, does not keep the call open.
-type listOutput struct {
-	format  format
+type ListWriter struct {
+	format  Format
 	encoder rowEncoder
 	// sortColumn is the index of the column of --sort, or -1. The rows then wait in unsorted.
 	sortColumn int
@@ -45,66 +45,66 @@ type keyedRow struct {
 // rowEncoder is one format of a list.
 type rowEncoder interface {
 	// appendItem appends the encoded item to a buffer.
-	appendItem(to []byte, item listItem) ([]byte, error)
+	appendItem(to []byte, item Item) ([]byte, error)
 	// write writes the list. Each block of encoded has whole items.
-	write(out io.Writer, list listing, count int, encoded iter.Seq[[]byte]) error
+	write(out io.Writer, list Listing, count int, encoded iter.Seq[[]byte]) error
 }
 
 // NewListWriter returns a writer that has the items of list, and takes further ones. It fails only if the
 // options name an unknown column.
-func (p *Printer) NewListWriter(command *cobra.Command, list listing, options ListOptions) (*listOutput, error) {
+func (p *Printer) NewListWriter(command *cobra.Command, list Listing, options ListOptions) (*ListWriter, error) {
 	column, descending, err := list.sortColumn(options.SortBy)
 	if err != nil {
 		return nil, err
 	}
-	o := &listOutput{format: p.Format, sortColumn: column, descending: descending}
+	o := &ListWriter{format: p.Format, sortColumn: column, descending: descending}
 	switch p.Format {
-	case formatTable, formatWide:
+	case Table, Wide:
 		o.encoder = newTableEncoder(list, p.tableStyle(command.OutOrStdout(), options.Watched))
-	case formatName:
+	case Name:
 		o.encoder = nameEncoder{}
-	case formatYAML:
+	case YAML:
 		o.encoder = &yamlEncoder{known: map[any]string{}}
 	default:
 		o.encoder = &jsonEncoder{format: p.Format}
 	}
-	for _, item := range list.items {
-		o.add(item)
+	for _, item := range list.Items {
+		o.Add(item)
 	}
 	return o, nil
 }
 
 // Abbreviates reports whether the list is a table whose ids and times are shortened.
-func (o *listOutput) Abbreviates() bool {
+func (o *ListWriter) Abbreviates() bool {
 	table, isTable := o.encoder.(*tableEncoder)
 	return isTable && table.style.fitToWidth
 }
 
 // IsEmpty reports whether no item was added.
-func (o *listOutput) IsEmpty() bool { return o.count == 0 }
+func (o *ListWriter) IsEmpty() bool { return o.count == 0 }
 
-// needsCells reports whether the cells of an item are used. A long list saves formatting them if not.
-func (o *listOutput) needsCells() bool {
+// NeedsCells reports whether the cells of an item are used. A long list saves formatting them if not.
+func (o *ListWriter) NeedsCells() bool {
 	_, isTable := o.encoder.(*tableEncoder)
 	return isTable || o.sortColumn >= 0
 }
 
-// add appends an item. finish returns any error.
-func (o *listOutput) add(item listItem) {
+// Add appends an item. finish returns any error.
+func (o *ListWriter) Add(item Item) {
 	if o.err != nil {
 		return
 	}
 	o.count++
 	o.scratch, o.err = o.encoder.appendItem(o.scratch[:0], item)
 	if o.sortColumn >= 0 {
-		o.unsorted = append(o.unsorted, keyedRow{sortValue(item.rows[0][o.sortColumn]), bytes.Clone(o.scratch)})
+		o.unsorted = append(o.unsorted, keyedRow{sortValue(item.Rows[0][o.sortColumn]), bytes.Clone(o.scratch)})
 	} else {
 		o.rows.add(o.scratch)
 	}
 }
 
-// finish writes the items that were added, with the heading and the footer of list.
-func (o *listOutput) finish(command *cobra.Command, list listing) error {
+// Finish writes the items that were added, with the heading and the footer of list.
+func (o *ListWriter) Finish(command *cobra.Command, list Listing) error {
 	if o.err != nil {
 		return fmt.Errorf("encode the answer as %s: %w", o.format, o.err)
 	}
@@ -112,7 +112,7 @@ func (o *listOutput) finish(command *cobra.Command, list listing) error {
 		if o.descending {
 			a, b = b, a
 		}
-		return compareNaturally(a.key, b.key)
+		return CompareNaturally(a.key, b.key)
 	})
 	for _, row := range o.unsorted {
 		o.rows.add(row.encoded)
@@ -125,12 +125,12 @@ func (o *listOutput) finish(command *cobra.Command, list listing) error {
 }
 
 // List writes a listing in the chosen order and format.
-func (p *Printer) List(command *cobra.Command, list listing, options ListOptions) error {
+func (p *Printer) List(command *cobra.Command, list Listing, options ListOptions) error {
 	o, err := p.NewListWriter(command, list, options)
 	if err != nil {
 		return err
 	}
-	return o.finish(command, list)
+	return o.Finish(command, list)
 }
 
 // blockBytes is how many bytes of rows are compressed together.
@@ -174,14 +174,14 @@ func writeBlocks(out io.Writer, blocks iter.Seq[[]byte], skip int) error {
 // nameEncoder is the format "name": each name once, on a line of its own.
 type nameEncoder struct{}
 
-func (nameEncoder) appendItem(to []byte, item listItem) ([]byte, error) {
-	if item.name == "" || item.name == absent {
+func (nameEncoder) appendItem(to []byte, item Item) ([]byte, error) {
+	if item.Name == "" || item.Name == Absent {
 		return to, nil
 	}
-	return append(append(to, printable(item.name)...), '\n'), nil
+	return append(append(to, Printable(item.Name)...), '\n'), nil
 }
 
-func (nameEncoder) write(out io.Writer, _ listing, _ int, encoded iter.Seq[[]byte]) error {
+func (nameEncoder) write(out io.Writer, _ Listing, _ int, encoded iter.Seq[[]byte]) error {
 	seen := map[string]bool{}
 	for block := range encoded {
 		for line := range bytes.Lines(block) {

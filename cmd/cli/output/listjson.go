@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"cmp"
@@ -16,13 +16,13 @@ import (
 // jsonEncoder is the formats json and protojson of a list. An item begins with the comma that parts it from
 // the one before. It lays out maps and lists itself, since the library needs three times as long for a row.
 type jsonEncoder struct {
-	format format
+	format Format
 	err    error
 }
 
-func (e *jsonEncoder) appendItem(to []byte, item listItem) ([]byte, error) {
+func (e *jsonEncoder) appendItem(to []byte, item Item) ([]byte, error) {
 	const depth = 2
-	to = e.appendValue(appendJSONLine(append(to, ','), depth), e.format.document(item.entry), depth)
+	to = e.appendValue(appendJSONLine(append(to, ','), depth), e.format.Document(item.Entry), depth)
 	return to, e.err
 }
 
@@ -82,12 +82,12 @@ func closeJSON(to []byte, bracket byte, depth int) []byte {
 	return append(to, bracket)
 }
 
-func (*jsonEncoder) write(out io.Writer, list listing, count int, encoded iter.Seq[[]byte]) error {
+func (*jsonEncoder) write(out io.Writer, list Listing, count int, encoded iter.Seq[[]byte]) error {
 	if count == 0 {
-		_, err := fmt.Fprintf(out, "{\n  %q: []\n}\n", list.documentKey)
+		_, err := fmt.Fprintf(out, "{\n  %q: []\n}\n", list.DocumentKey)
 		return err
 	}
-	_, before := fmt.Fprintf(out, "{\n  %q: [", list.documentKey)
+	_, before := fmt.Fprintf(out, "{\n  %q: [", list.DocumentKey)
 	between := writeBlocks(out, encoded, len(","))
 	_, after := io.WriteString(out, "\n  ]\n}\n")
 	return cmp.Or(before, between, after)

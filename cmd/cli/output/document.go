@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"bytes"
@@ -16,9 +16,9 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// encode writes maps, lists and scalars as JSON or YAML, with sorted keys.
-func encode(output *bytes.Buffer, f format, document any) error {
-	if f == formatYAML {
+// Encode writes maps, lists and scalars as JSON or YAML, with sorted keys.
+func Encode(output *bytes.Buffer, f Format, document any) error {
+	if f == YAML {
 		encoder := yaml.NewEncoder(output)
 		encoder.SetIndent(2)
 		return encoder.Encode(document)
@@ -29,28 +29,38 @@ func encode(output *bytes.Buffer, f format, document any) error {
 	return encoder.Encode(document)
 }
 
-// extended is a message to whose document slim-cp adds keys. The format protojson has only the message,
+// Extended is a message to whose document slim-cp adds keys. The format protojson has only the message,
 // since programs decode that format by the message's schema.
-type extended struct {
+type Extended struct {
 	message proto.Message
 	keys    map[string]any
 }
 
-// document converts a message or an extended one to the value that encode writes in this format. Any other
+// Extend returns a message whose document has further keys.
+func Extend(message proto.Message, keys map[string]any) Extended { return Extended{message, keys} }
+
+// ExtendByRow returns a row's entry with the row's other fields as further keys.
+func ExtendByRow(entry, row proto.Message) Extended {
+	keys := map[string]any{}
+	addFields(keys, row.ProtoReflect(), "entry")
+	return Extended{entry, keys}
+}
+
+// Document converts a message or an extended one to the value that encode writes in this format. Any other
 // value is a document already.
-func (f format) document(value any) any {
+func (f Format) Document(value any) any {
 	switch value := value.(type) {
-	case extended:
-		document := f.document(value.message)
+	case Extended:
+		document := f.Document(value.message)
 		if fields, ok := document.(map[string]any); ok {
 			maps.Copy(fields, value.keys)
 		}
 		return document
 	case proto.Message:
-		if f == formatProtoJSON {
+		if f == ProtoJSON {
 			return protoJSON{value}
 		}
-		return documentOf(value)
+		return DocumentOf(value)
 	}
 	return value
 }
@@ -69,12 +79,12 @@ func (p protoJSON) MarshalJSON() ([]byte, error) {
 // quotes are escaped.
 var demotedRole = regexp.MustCompile(`"role":\s*"REPLICA_ROLE_DEMOTED"`)
 
-// documentOf turns a message into maps, lists and scalars, with the field names of the wire
+// DocumentOf turns a message into maps, lists and scalars, with the field names of the wire
 // schema. Unlike protojson it keeps 64-bit integers as numbers, drops the prefix of enum
 // values, and writes a SLIM name as one string.
-func documentOf(message proto.Message) any {
+func DocumentOf(message proto.Message) any {
 	if name, ok := message.(*dataplanepb.Name); ok {
-		return nameText(name, "")
+		return NameText(name, "")
 	}
 	reflected := message.ProtoReflect()
 	if reflected.Descriptor().FullName().Parent() == "google.protobuf" {
@@ -121,7 +131,7 @@ func fieldDocument(field protoreflect.FieldDescriptor, value protoreflect.Value)
 func valueDocument(field protoreflect.FieldDescriptor, value protoreflect.Value) any {
 	switch field.Kind() {
 	case protoreflect.MessageKind:
-		return documentOf(value.Message().Interface())
+		return DocumentOf(value.Message().Interface())
 	case protoreflect.EnumKind:
 		return shortName(field.Enum(), value.Enum())
 	case protoreflect.BytesKind:
@@ -130,16 +140,16 @@ func valueDocument(field protoreflect.FieldDescriptor, value protoreflect.Value)
 	return value.Interface()
 }
 
-// enumText returns the short name of an enum value.
-func enumText(value protoreflect.Enum) string { return shortName(value.Descriptor(), value.Number()) }
+// EnumText returns the short name of an enum value.
+func EnumText(value protoreflect.Enum) string { return shortName(value.Descriptor(), value.Number()) }
 
-// statusText is like enumText for the status of a link or a route. Like upstream's tool, it prints the
+// StatusText is like EnumText for the status of a link or a route. Like upstream's tool, it prints the
 // zero value as UNKNOWN.
-func statusText(status protoreflect.Enum) string {
+func StatusText(status protoreflect.Enum) string {
 	if status.Number() == 0 {
 		return "UNKNOWN"
 	}
-	return enumText(status)
+	return EnumText(status)
 }
 
 // shortName returns the name of an enum value without the enum's prefix, such as FAILED for
@@ -158,11 +168,4 @@ func shortName(enum protoreflect.EnumDescriptor, number protoreflect.EnumNumber)
 		rest, prefix = after, prefix[len(word):]
 	}
 	return rest
-}
-
-// ExtendByRow returns a row's entry with the row's other fields as further keys.
-func ExtendByRow(entry, row proto.Message) extended {
-	keys := map[string]any{}
-	addFields(keys, row.ProtoReflect(), "entry")
-	return extended{entry, keys}
 }

@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"fmt"
@@ -13,9 +13,9 @@ import (
 // progressInterval is how often a line of progress is drawn.
 const progressInterval = 200 * time.Millisecond
 
-// showProgress redraws a progress line on standard error, if that is a terminal, until stop erases it.
+// ShowProgress redraws a progress line on standard error, if that is a terminal, until stop erases it.
 // line is called from another goroutine, and must return a short text.
-func showProgress(command *cobra.Command, line func() string) (stop func()) {
+func ShowProgress(command *cobra.Command, line func() string) (stop func()) {
 	// Write directly to the terminal, bypassing any buffer, since the line must be erased before the
 	// result is printed.
 	terminal := terminalOf(command.ErrOrStderr())
@@ -50,20 +50,20 @@ func showProgress(command *cobra.Command, line func() string) (stop func()) {
 	})
 }
 
-// byteCount is a writer that counts bytes. String formats the total.
-type byteCount struct{ n atomic.Int64 }
+// ByteCount is a writer that counts bytes. String formats the total.
+type ByteCount struct{ n atomic.Int64 }
 
 // Write implements io.Writer.
-func (c *byteCount) Write(data []byte) (int, error) {
+func (c *ByteCount) Write(data []byte) (int, error) {
 	c.n.Add(int64(len(data)))
 	return len(data), nil
 }
 
-// String returns the total, as bytesText formats it.
-func (c *byteCount) String() string { return bytesText(c.n.Load()) }
+// String returns the total, as BytesText formats it.
+func (c *ByteCount) String() string { return BytesText(c.n.Load()) }
 
-// bytesText formats a size in B, KiB or MiB.
-func bytesText(n int64) string {
+// BytesText formats a size in B, KiB or MiB.
+func BytesText(n int64) string {
 	switch {
 	case n < 1<<10:
 		return fmt.Sprintf("%d B", n)

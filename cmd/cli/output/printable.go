@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"strconv"
@@ -9,11 +9,11 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 )
 
-// printable escapes characters that are invisible or change how other text is shown: control
+// Printable escapes characters that are invisible or change how other text is shown: control
 // characters, bidirectional controls, zero-width characters and look-alike spaces. Names come from
 // applications and nodes, and no name must be able to rewrite an operator's screen or to look like
 // another name.
-func printable(text string) string {
+func Printable(text string) string {
 	if utf8.ValidString(text) && !strings.ContainsFunc(text, isHidden) {
 		return text
 	}
@@ -37,21 +37,21 @@ func isHidden(r rune) bool {
 
 // printableLines applies printable to each line of a text, and keeps the line breaks.
 func printableLines(text string) string {
-	return strings.Join(xslices.Map(strings.Split(text, "\n"), printable), "\n")
+	return strings.Join(xslices.Map(strings.Split(text, "\n"), Printable), "\n")
 }
 
-// oneLine joins the lines of a text; servers and parsers may send several.
-func oneLine(text string) string {
+// OneLine joins the lines of a text; servers and parsers may send several.
+func OneLine(text string) string {
 	lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
-	return strings.Join(xslices.Map(xslices.Map(lines, strings.TrimSpace), printable), " ")
+	return strings.Join(xslices.Map(xslices.Map(lines, strings.TrimSpace), Printable), " ")
 }
 
-// indented returns a heading followed by indented lines, all made printable.
-func indented(heading string, lines []string) string {
+// Indented returns a heading followed by indented lines, all made printable.
+func Indented(heading string, lines []string) string {
 	var text strings.Builder
-	text.WriteString(printable(heading) + "\n")
+	text.WriteString(Printable(heading) + "\n")
 	for _, line := range lines {
-		text.WriteString("  " + printable(line) + "\n")
+		text.WriteString("  " + Printable(line) + "\n")
 	}
 	return text.String()
 }

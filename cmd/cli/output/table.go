@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"bytes"
@@ -11,11 +11,12 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 )
 
+// CellGap is printed before each cell.
+const CellGap = "  "
+
 const (
 	// proseWidth is the minimum width of a cell with a sentence, as long as other cells can still be wrapped.
 	proseWidth = 24
-	// cellGap is printed before each cell.
-	cellGap = "  "
 	// maxKnownCells bounds the cells of which a table remembers the printed form.
 	maxKnownCells = 1 << 15
 )
@@ -27,18 +28,18 @@ type tableStyle struct {
 	// that layout.
 	upstreamLayout bool
 	wide           bool
-	// fitToWidth is true if cells are abbreviated and no line may be longer than lineWidth.
+	// fitToWidth is true if cells are abbreviated and no line may be longer than LineWidth.
 	fitToWidth bool
-	colours    palette
+	colours    Palette
 }
 
 func (p *Printer) tableStyle(out io.Writer, watched bool) tableStyle {
 	if p.style == UpstreamStyle {
-		return tableStyle{upstreamLayout: true, wide: p.Format == formatWide}
+		return tableStyle{upstreamLayout: true, wide: p.Format == Wide}
 	}
-	// With --watch, do not fit the table to lineWidth: a watch compares rows, so a cell must not change
+	// With --watch, do not fit the table to LineWidth: a watch compares rows, so a cell must not change
 	// with the clock or with other cells.
-	return tableStyle{wide: p.Format == formatWide, fitToWidth: p.Format == formatTable && !watched, colours: paletteOf(out)}
+	return tableStyle{wide: p.Format == Wide, fitToWidth: p.Format == Table && !watched, colours: PaletteOf(out)}
 }
 
 // tableEncoder is the format of tables. It encodes a row as its printable cells, each after its length,
@@ -65,26 +66,26 @@ type printedCell struct {
 
 func isWordIn(column, columns string) bool { return slices.Contains(strings.Fields(columns), column) }
 
-func newTableEncoder(list listing, style tableStyle) *tableEncoder {
-	e, wide := &tableEncoder{style: style, known: map[string]printedCell{}}, list.wideColumns
+func newTableEncoder(list Listing, style tableStyle) *tableEncoder {
+	e, wide := &tableEncoder{style: style, known: map[string]printedCell{}}, list.WideColumns
 	if style.upstreamLayout {
-		wide = list.upstreamWideColumns
+		wide = list.UpstreamWideColumns
 	}
-	for i, name := range strings.Fields(list.columns) {
+	for i, name := range strings.Fields(list.Columns) {
 		if style.wide || !isWordIn(name, wide) {
-			hidden := !style.wide && isWordIn(name, list.sparseColumns)
+			hidden := !style.wide && isWordIn(name, list.SparseColumns)
 			e.columns = append(e.columns, &tableColumn{name: name, index: i, width: len(name), longestWord: len(name), hidden: hidden})
 		}
 	}
 	return e
 }
 
-func (e *tableEncoder) appendItem(to []byte, item listItem) ([]byte, error) {
-	for _, row := range item.rows {
+func (e *tableEncoder) appendItem(to []byte, item Item) ([]byte, error) {
+	for _, row := range item.Rows {
 		for _, column := range e.columns {
 			cell := e.printed(row[column.index])
 			column.width, column.longestWord = max(column.width, cell.width), max(column.longestWord, cell.longestWord)
-			column.hidden = column.hidden && (cell.text == absent || cell.text == emptyCell)
+			column.hidden = column.hidden && (cell.text == Absent || cell.text == EmptyCell)
 			to = append(binary.AppendUvarint(to, uint64(len(cell.text))), cell.text...)
 		}
 	}
@@ -95,15 +96,15 @@ func (e *tableEncoder) printed(text string) printedCell {
 	if cell, ok := e.known[text]; ok {
 		return cell
 	}
-	cell := printedCell{text: printable(text)}
+	cell := printedCell{text: Printable(text)}
 	if e.style.fitToWidth {
-		cell.text = abbreviate(cell.text)
+		cell.text = Abbreviate(cell.text)
 	}
-	if cell.width = runeCount(cell.text); e.style.upstreamLayout {
+	if cell.width = RuneCount(cell.text); e.style.upstreamLayout {
 		cell.width = len(cell.text)
 	}
 	for word := range strings.SplitSeq(cell.text, " ") {
-		cell.longestWord = max(cell.longestWord, runeCount(word))
+		cell.longestWord = max(cell.longestWord, RuneCount(word))
 	}
 	if len(e.known) < maxKnownCells {
 		e.known[text] = cell
@@ -113,8 +114,8 @@ func (e *tableEncoder) printed(text string) printedCell {
 
 // write prints a heading, a blank line, the column names, a horizontal line and the rows. An empty list
 // gives only the heading and the blank line.
-func (e *tableEncoder) write(out io.Writer, list listing, count int, encoded iter.Seq[[]byte]) error {
-	heading, footer := printableLines(list.heading), strings.Join(xslices.Map(list.footer, printable), "\n")
+func (e *tableEncoder) write(out io.Writer, list Listing, count int, encoded iter.Seq[[]byte]) error {
+	heading, footer := printableLines(list.Heading), strings.Join(xslices.Map(list.Footer, Printable), "\n")
 	if e.style.fitToWidth {
 		heading, footer = fitLines(heading), fitLines(footer)
 	}
@@ -130,15 +131,15 @@ func (e *tableEncoder) write(out io.Writer, list listing, count int, encoded ite
 	}
 	rule := rowWidth(widths)
 	if !e.style.upstreamLayout {
-		rule -= len(cellGap)
+		rule -= len(CellGap)
 	}
-	text := e.style.appendRow([]byte(heading+"\n\n"), names, widths, func(int) colour { return bold })
-	text = append(text, cellGap+strings.Repeat("-", rule)+"\n"...)
+	text := e.style.appendRow([]byte(heading+"\n\n"), names, widths, func(int) Colour { return Bold })
+	text = append(text, CellGap+strings.Repeat("-", rule)+"\n"...)
 	var cells []string
 	for block := range encoded {
 		for rest := string(block); rest != ""; {
 			cells, rest = e.cutRow(cells[:0], rest)
-			text = e.style.appendRow(text, cells, widths, func(i int) colour { return cellColour(names[i], cells[i]) })
+			text = e.style.appendRow(text, cells, widths, func(i int) Colour { return cellColour(names[i], cells[i]) })
 		}
 		if _, err := out.Write(text); err != nil {
 			return err
@@ -167,24 +168,24 @@ func (e *tableEncoder) cutRow(cells []string, rows string) (_ []string, rest str
 
 // fitColumns returns the widths of the columns, and whether a word is longer than its column. A table
 // that is too wide first wraps its lists and sentences, and only then cuts names.
-func (e *tableEncoder) fitColumns(list listing, columns []*tableColumn) (widths []int, cut bool) {
+func (e *tableEncoder) fitColumns(list Listing, columns []*tableColumn) (widths []int, cut bool) {
 	widths = xslices.Map(columns, func(column *tableColumn) int {
 		switch {
 		case e.style.fitToWidth:
-			return min(column.width, lineWidth)
-		case !e.style.upstreamLayout && isWordIn(column.name, list.listColumns):
+			return min(column.width, LineWidth)
+		case !e.style.upstreamLayout && isWordIn(column.name, list.ListColumns):
 			return min(column.width, max(listWidth, column.longestWord))
 		}
 		return column.width
 	})
-	for e.style.fitToWidth && rowWidth(widths) > lineWidth {
+	for e.style.fitToWidth && rowWidth(widths) > LineWidth {
 		spare := slices.Clone(widths)
 		for i := range spare {
 			spare[i] -= max(columns[i].longestWord, proseWidth)
 		}
 		if slices.Max(spare) <= 0 {
 			copy(spare, widths)
-			if at := slices.IndexFunc(columns, func(column *tableColumn) bool { return column.name == list.subjectColumn }); at >= 0 {
+			if at := slices.IndexFunc(columns, func(column *tableColumn) bool { return column.name == list.SubjectColumn }); at >= 0 {
 				spare[at] /= 2
 			}
 		}
@@ -198,23 +199,23 @@ func (e *tableEncoder) fitColumns(list listing, columns []*tableColumn) (widths 
 func rowWidth(widths []int) int {
 	total := 0
 	for _, width := range widths {
-		total += len(cellGap) + width
+		total += len(CellGap) + width
 	}
 	return total
 }
 
 // appendRow appends one row of a table, in as many lines as its tallest wrapped cell needs.
-func (s tableStyle) appendRow(to []byte, cells []string, widths []int, colourOf func(column int) colour) []byte {
+func (s tableStyle) appendRow(to []byte, cells []string, widths []int, colourOf func(column int) Colour) []byte {
 	fits := true
 	for i, cell := range cells {
-		fits = fits && (len(cell) <= widths[i] || runeCount(cell) <= widths[i])
+		fits = fits && (len(cell) <= widths[i] || RuneCount(cell) <= widths[i])
 	}
 	if fits {
 		return s.appendLine(to, cells, widths, colourOf)
 	}
 	wrapped, height := make([][]string, len(cells)), 0
 	for i, cell := range cells {
-		wrapped[i] = wrap(cell, widths[i], "")
+		wrapped[i] = Wrap(cell, widths[i], "")
 		height = max(height, len(wrapped[i]))
 	}
 	for at := range height {
@@ -229,11 +230,11 @@ func (s tableStyle) appendRow(to []byte, cells []string, widths []int, colourOf 
 	return to
 }
 
-func (s tableStyle) appendLine(to []byte, cells []string, widths []int, colourOf func(column int) colour) []byte {
+func (s tableStyle) appendLine(to []byte, cells []string, widths []int, colourOf func(column int) Colour) []byte {
 	start := len(to)
 	for i, cell := range cells {
-		to = append(append(to, cellGap...), s.colours.paint(colourOf(i), cell)...)
-		for range widths[i] - runeCount(cell) {
+		to = append(append(to, CellGap...), s.colours.Paint(colourOf(i), cell)...)
+		for range widths[i] - RuneCount(cell) {
 			to = append(to, ' ')
 		}
 	}

@@ -1,10 +1,9 @@
-package cli
+package output
 
 import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"reflect"
 	"regexp"
 	"strings"
@@ -12,20 +11,16 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"pgregory.net/rapid"
 
-	"github.com/slim-cp/slim-cp/cmd/cli/exit"
-	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
-func printed(t rapid.TB, f format, sortBy string, list listing) string {
+func printed(t rapid.TB, f Format, sortBy string, list Listing) string {
 	return printedWith(t, f, ListOptions{SortBy: sortBy}, list)
 }
 
-func printedWith(t rapid.TB, f format, options ListOptions, list listing) string {
+func printedWith(t rapid.TB, f Format, options ListOptions, list Listing) string {
 	var out strings.Builder
 	command := &cobra.Command{}
 	command.SetOut(&out)
@@ -51,21 +46,21 @@ func documents(depth int) *rapid.Generator[any] {
 func TestRowsMakeTheDocumentOfTheWholeList(t *testing.T) {
 	outer := t
 	rapid.Check(t, func(t *rapid.T) {
-		entries, list := rapid.SliceOfN(documents(3), 0, 4).Draw(t, "entries"), listing{documentKey: "rows"}
+		entries, list := rapid.SliceOfN(documents(3), 0, 4).Draw(t, "entries"), Listing{DocumentKey: "rows"}
 		for _, entry := range entries {
-			list.add(entry, "x")
+			list.Add(entry, "x")
 		}
 		var asJSON bytes.Buffer
 		whole := map[string]any{"rows": entries}
-		must.Succeed(outer, encode(&asJSON, formatJSON, whole))
-		if got := printed(t, formatJSON, "", list); got != asJSON.String() {
+		must.Succeed(outer, Encode(&asJSON, JSON, whole))
+		if got := printed(t, JSON, "", list); got != asJSON.String() {
 			t.Fatalf("got\n%s\nwant\n%s", got, &asJSON)
 		}
 		var got, want any
-		text := printed(t, formatYAML, "", list)
+		text := printed(t, YAML, "", list)
 		must.Succeed(outer, yaml.Unmarshal([]byte(text), &got))
 		var again bytes.Buffer
-		must.Succeed(outer, encode(&again, formatJSON, got))
+		must.Succeed(outer, Encode(&again, JSON, got))
 		must.Succeed(outer, json.Unmarshal(again.Bytes(), &got))
 		must.Succeed(outer, json.Unmarshal(asJSON.Bytes(), &want))
 		if !reflect.DeepEqual(got, want) {
@@ -76,11 +71,11 @@ func TestRowsMakeTheDocumentOfTheWholeList(t *testing.T) {
 
 func TestALongListKeepsItsRowsAndTheirOrder(t *testing.T) {
 	const count = 20_000 // many blocks
-	list := listing{documentKey: "rows", columns: "NAME NOTE", heading: "rows"}
+	list := Listing{DocumentKey: "rows", Columns: "NAME NOTE", Heading: "rows"}
 	for i := range count {
-		list.add(map[string]any{"name": fmt.Sprint("row-", i)}, fmt.Sprint("row-", i), strings.Repeat("é", i%70))
+		list.Add(map[string]any{"name": fmt.Sprint("row-", i)}, fmt.Sprint("row-", i), strings.Repeat("é", i%70))
 	}
-	for _, f := range []format{formatTable, formatWide, formatJSON, formatYAML, formatName} {
+	for _, f := range []Format{Table, Wide, JSON, YAML, Name} {
 		for sortBy, index := range map[string]func(int) int{"": func(i int) int { return i }, "-name": func(i int) int { return count - 1 - i }} {
 			found := regexp.MustCompile(`row-\d+`).FindAllString(printed(t, f, sortBy, list), -1)
 			if len(found) != count {
@@ -91,31 +86,6 @@ func TestALongListKeepsItsRowsAndTheirOrder(t *testing.T) {
 					t.Fatalf("-o %s --sort %q: row %d is %s", f, sortBy, i, name)
 				}
 			}
-		}
-	}
-}
-
-// breakingStub sends many routes, and then fails as a replica that dies.
-type breakingStub struct{ stub }
-
-func (*breakingStub) ListRoutes(_ *controlplanepb.RouteListRequest, stream controlplanepb.ControlPlaneService_ListRoutesServer) error {
-	for range 5000 {
-		if err := stream.Send(&controlplanepb.RouteEntry{SourceNodeId: "lost/node", Status: controlplanepb.RouteStatus_ROUTE_STATUS_APPLIED}); err != nil {
-			return err
-		}
-	}
-	return status.Error(codes.Unavailable, io.ErrUnexpectedEOF.Error())
-}
-
-func TestAListThatBreaksOffPrintsNothingOfIt(t *testing.T) {
-	isolate(t)
-	broken, whole := serve(t, &breakingStub{}), serve(t, &stub{})
-	for _, f := range formats() {
-		if got := runLine(t, broken, "route list -o "+f, exit.Failed).stdout; got != "" {
-			t.Errorf("-o %s prints %.80q", f, got)
-		}
-		if got, want := runLine(t, broken+","+whole, "route list -o "+f, exit.Done).stdout, runLine(t, whole, "route list -o "+f, exit.Done).stdout; got != want {
-			t.Errorf("-o %s prints %.200q after a failover, want %.200q", f, got, want)
 		}
 	}
 }

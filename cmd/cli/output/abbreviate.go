@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"fmt"
@@ -13,11 +13,11 @@ import (
 // This file abbreviates and wraps texts for display. Commands and replicas produce them in full, as -o
 // wide shows them.
 
-// lineWidth bounds the lines of slim-cp's tables and reports without -o wide, in characters.
-const lineWidth = 100
+// LineWidth bounds the lines of slim-cp's tables and reports without -o wide, in characters.
+const LineWidth = 100
 
-// continuationIndent is put before the second and later lines of a wrapped sentence.
-const continuationIndent = "    "
+// ContinuationIndent is put before the second and later lines of a wrapped sentence.
+const ContinuationIndent = "    "
 
 // Regexp fragments for the three components of a SLIM name and for the end of a word. They make the
 // patterns below match only whole words, since a path, a SPIFFE id or a name's component may contain
@@ -41,9 +41,9 @@ var (
 	unbreakableWord = regexp.MustCompile(` *(?:"[^" ][^"]{0,70}"|[^ ])+ *`)
 )
 
-// abbreviate shortens the ids and times of a text. "link 0198c0de-0000-7000-8000-000000000001 is down
+// Abbreviate shortens the ids and times of a text. "link 0198c0de-0000-7000-8000-000000000001 is down
 // since 2026-01-02T15:04:05Z" becomes "link …00000001 is down for 3m".
-func abbreviate(text string) string {
+func Abbreviate(text string) string {
 	// Most cells of a long table have no id and no time, and need none of the patterns.
 	if strings.Count(text, "-") < 4 && strings.Count(text, ":") < 2 && !strings.Contains(text, "/NULL_COMPONENT") {
 		return text
@@ -87,30 +87,30 @@ func roughDuration(length time.Duration) string {
 	return fmt.Sprintf("%ds", max(length, 0)/time.Second)
 }
 
-// fitLines abbreviates each line of a printable text, and wraps it at lineWidth.
+// fitLines abbreviates each line of a printable text, and wraps it at LineWidth.
 func fitLines(text string) string {
 	var lines []string
 	for line := range strings.SplitSeq(text, "\n") {
-		lines = append(lines, wrap(abbreviate(line), lineWidth, continuationIndent)...)
+		lines = append(lines, Wrap(Abbreviate(line), LineWidth, ContinuationIndent)...)
 	}
 	return strings.Join(lines, "\n")
 }
 
-func runeCount(text string) int { return utf8.RuneCountInString(text) }
+func RuneCount(text string) int { return utf8.RuneCountInString(text) }
 
-// wrap breaks a text between words, and indents all lines but the first. A word that is longer than
+// Wrap breaks a text between words, and indents all lines but the first. A word that is longer than
 // maxWidth gets a line of its own.
-func wrap(text string, maxWidth int, indent string) []string {
-	if runeCount(text) <= maxWidth {
+func Wrap(text string, maxWidth int, indent string) []string {
+	if RuneCount(text) <= maxWidth {
 		return []string{text}
 	}
 	words := strings.SplitAfter(text, " ")
-	if maxWidth >= lineWidth {
+	if maxWidth >= LineWidth {
 		words = unbreakableWord.FindAllString(text, -1)
 	}
 	lines := []string{""}
 	for _, word := range words {
-		if last := &lines[len(lines)-1]; strings.TrimSpace(*last) == "" || runeCount(strings.TrimRight(*last+word, " ")) <= maxWidth {
+		if last := &lines[len(lines)-1]; strings.TrimSpace(*last) == "" || RuneCount(strings.TrimRight(*last+word, " ")) <= maxWidth {
 			*last += word
 		} else {
 			lines = append(lines, indent+word)
@@ -122,7 +122,7 @@ func wrap(text string, maxWidth int, indent string) []string {
 // elideMiddle cuts the middle out of a text that is longer than maxWidth. It keeps both ends, since
 // names differ at both.
 func elideMiddle(text string, maxWidth int) string {
-	if runeCount(text) <= maxWidth {
+	if RuneCount(text) <= maxWidth {
 		return text
 	}
 	runes := []rune(text)

@@ -1,4 +1,4 @@
-package cli
+package output
 
 import (
 	"bytes"
@@ -10,24 +10,24 @@ import (
 // Print writes a result in the format of --output: as text, as a document of maps, lists and scalars,
 // or as one name per line.
 func Print(command *cobra.Command, text string, document any, names ...string) error {
-	return writeOutput(command, printableLines(text), document, names)
+	return Write(command, printableLines(text), document, names)
 }
 
-// writeOutput writes a result in the format of --output. The text must already be escaped, and may have
+// Write writes a result in the format of --output. The text must already be escaped, and may have
 // colours. It makes a single write, so that a reader never sees half of a result that failed.
-func writeOutput(command *cobra.Command, text string, document any, names []string) error {
+func Write(command *cobra.Command, text string, document any, names []string) error {
 	var output bytes.Buffer
-	switch chosen := formatOf(command); chosen {
-	case formatJSON, formatYAML, formatProtoJSON:
-		if err := encode(&output, chosen, document); err != nil {
+	switch chosen := FormatOf(command); chosen {
+	case JSON, YAML, ProtoJSON:
+		if err := Encode(&output, chosen, document); err != nil {
 			return fmt.Errorf("encode the answer as %s: %w", chosen, err)
 		}
-	case formatName:
-		seen := map[string]bool{"": true, absent: true}
+	case Name:
+		seen := map[string]bool{"": true, Absent: true}
 		for _, name := range names {
 			if !seen[name] {
 				seen[name] = true
-				output.WriteString(printable(name) + "\n")
+				output.WriteString(Printable(name) + "\n")
 			}
 		}
 	default:
@@ -39,9 +39,9 @@ func writeOutput(command *cobra.Command, text string, document any, names []stri
 	return nil
 }
 
-// warn writes each warning as one line to the error stream.
-func warn(command *cobra.Command, warnings ...string) {
+// Warn writes each warning as one line to the error stream.
+func Warn(command *cobra.Command, warnings ...string) {
 	for _, warning := range warnings {
-		fmt.Fprintln(command.ErrOrStderr(), "Warning: "+oneLine(warning))
+		fmt.Fprintln(command.ErrOrStderr(), "Warning: "+OneLine(warning))
 	}
 }

@@ -7,12 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func auditCommand(c *Client, printer *output.Printer) *cobra.Command {
+func auditCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	l := newLister(c, printer)
 	list := l.stateCommand("List the last thousand changes, the oldest first", func(command *cobra.Command) error {
 		return listChanges(l, command)
@@ -26,7 +27,7 @@ func changeListing() output.Listing {
 }
 
 func listChanges(l *lister, command *cobra.Command) error {
-	answer, err := l.client.Fetch(command, "list changes", &slimcppb.ListChangesRequest{}, API.ListChanges)
+	answer, err := l.client.Fetch(command, "list changes", &slimcppb.ListChangesRequest{}, client.API.ListChanges)
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -45,7 +46,7 @@ type bundle struct {
 	problems []string
 }
 
-func debugCommand(c *Client) *cobra.Command {
+func debugCommand(c *client.Client) *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "debug", Short: "Collect what a bug report needs"}, &cobra.Command{
 		Use:   "bundle [FILE]",
 		Short: "Save the status, and the diagnostics of every member, in one archive",
@@ -69,20 +70,20 @@ func debugCommand(c *Client) *cobra.Command {
 	})
 }
 
-func (b *bundle) collect(ctx context.Context, api API) error {
+func (b *bundle) collect(ctx context.Context, api client.API) error {
 	*b = bundle{files: map[string][]byte{}, problems: []string{}}
 	cluster, err := api.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
 	if err != nil {
 		return err
 	}
 	b.addDocument("cluster-status.json", cluster, nil)
-	fleet, err := api.Convergence(staleContext(ctx), &slimcppb.ConvergenceRequest{Verbose: true})
+	fleet, err := api.Convergence(client.StaleContext(ctx), &slimcppb.ConvergenceRequest{Verbose: true})
 	b.addDocument("status.json", fleet, err)
-	events, err := api.ListEvents(staleContext(ctx), &slimcppb.ListEventsRequest{})
+	events, err := api.ListEvents(client.StaleContext(ctx), &slimcppb.ListEventsRequest{})
 	b.addDocument("events.json", events, err)
-	changes, err := api.ListChanges(staleContext(ctx), &slimcppb.ListChangesRequest{})
+	changes, err := api.ListChanges(client.StaleContext(ctx), &slimcppb.ListChangesRequest{})
 	b.addDocument("audit.json", changes, err)
-	active, err := api.GetFleetConfig(staleContext(ctx), &slimcppb.GetFleetConfigRequest{})
+	active, err := api.GetFleetConfig(client.StaleContext(ctx), &slimcppb.GetFleetConfigRequest{})
 	b.addDocument("fleet-configuration.json", active, err)
 
 	// Collect files from every member, and from the replica that returned the status, which may not be a member.
@@ -129,7 +130,7 @@ func (b *bundle) addMember(ctx context.Context, api slimcppb.MonitorServiceClien
 		return err
 	}
 	size, others := 0, len(b.files)
-	return receive(stream, func(part *slimcppb.DiagnosticsResponse) error {
+	return client.Receive(stream, func(part *slimcppb.DiagnosticsResponse) error {
 		path := id + "/" + part.GetFile()
 		if !plainName.MatchString(id) || !plainName.MatchString(part.GetFile()) {
 			return fmt.Errorf("it sent a file with the name %.200q", path)

@@ -7,12 +7,10 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
-	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // hanger accepts connections and hangs up: it wants something that the client does
@@ -36,8 +34,8 @@ func hanger(t *testing.T) string {
 
 // TestConnectionHints: what a security mismatch looks like is not what it is.
 func TestConnectionHints(t *testing.T) {
-	trusted := newAuthority(t)
-	certificate, key := trusted.issue(t, "server")
+	trusted := clitest.NewAuthority(t)
+	certificate, key := trusted.Issue(t, "server")
 	pair, err := tls.LoadX509KeyPair(certificate, key)
 	if err != nil {
 		t.Fatal(err)
@@ -58,22 +56,22 @@ func TestConnectionHints(t *testing.T) {
 		"TLS to plain text":           {func(t *testing.T) string { return serve(t, &stub{}) }, "--tls.insecure_skip_verify", noTLS},
 		"no client certificate": {
 			func(t *testing.T) string { return secured(t, tls.RequireAnyClientCert) },
-			"--tls.ca_file " + trusted.file, "the server may want a client certificate: see --tls.cert_file and --tls.key_file",
+			"--tls.ca_file " + trusted.File, "the server may want a client certificate: see --tls.cert_file and --tls.key_file",
 		},
 		"another authority": {
 			func(t *testing.T) string { return secured(t, tls.NoClientCert) },
-			"--tls.ca_file " + newAuthority(t).file, "--tls.ca_file names the file with the CA to trust",
+			"--tls.ca_file " + clitest.NewAuthority(t).File, "--tls.ca_file names the file with the CA to trust",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			isolate(t)
 			got := run(t, Options{}, append([]string{"node", "list", "--server", c.address(t)}, strings.Fields(c.flags)...)...)
-			if got.code != exit.Failed {
-				t.Errorf("exit code %d", got.code)
+			if got.Code != exit.Failed {
+				t.Errorf("exit code %d", got.Code)
 			}
-			checkErrorLine(t, got.stderr, "UNAVAILABLE", " ("+c.want)
-			if c.want == wantsTLS && strings.Contains(got.stderr, "preface") {
-				t.Errorf("the error has gRPC's words: %s", got.stderr)
+			checkErrorLine(t, got.Stderr, "UNAVAILABLE", " ("+c.want)
+			if c.want == wantsTLS && strings.Contains(got.Stderr, "preface") {
+				t.Errorf("the error has gRPC's words: %s", got.Stderr)
 			}
 		})
 	}
@@ -88,36 +86,8 @@ func TestWrongPort(t *testing.T) {
 	go func() { defer close(done); _ = server.Serve(listener) }()
 	t.Cleanup(func() { server.Stop(); <-done })
 	got := run(t, Options{}, "node", "list", "--server", listener.Addr().String())
-	if got.code != exit.Failed {
-		t.Errorf("exit code %d", got.code)
+	if got.Code != exit.Failed {
+		t.Errorf("exit code %d", got.Code)
 	}
-	checkErrorLine(t, got.stderr, "UNIMPLEMENTED", "not the northbound port")
-}
-
-// The words of gRPC's own stay off the screen.
-func TestReasons(t *testing.T) {
-	const reset = "stream terminated by RST_STREAM with error code: CANCEL"
-	for _, c := range []struct {
-		code codes.Code
-		text string
-		want string
-	}{
-		{codes.DeadlineExceeded, reset, "x at h:1: no answer within 10m"},
-		{codes.DeadlineExceeded, "context deadline exceeded", "x at h:1: no answer within 10m"},
-		{codes.DeadlineExceeded, "too late", "x at h:1: DEADLINE_EXCEEDED: too late"},
-		{codes.Unavailable, "error reading from server: EOF", "x at h:1: UNAVAILABLE: error reading from server: EOF"},
-		{
-			codes.Unavailable, `connection error: desc = "error reading from server: EOF", received prior goaway`,
-			`x at h:1: UNAVAILABLE: connection error: desc = "error reading from server: EOF", received prior goaway`,
-		},
-		{codes.Unavailable, reset, "x at h:1: UNAVAILABLE: the call was interrupted"},
-		{codes.Unavailable, "save: rpc error: code = Unavailable desc = no leader", "x at h:1: UNAVAILABLE: save: no leader"},
-	} {
-		asked := newServerPool([]endpoint{{Endpoint: dial.Endpoint{Address: "h:1"}}}, 0)
-		asked.timeout = defaultLongWait
-		err := (&Client{}).newCallError("x", asked, status.Error(c.code, c.text))
-		if err.Error() != c.want {
-			t.Errorf("%v %q reads %q, want %q", c.code, c.text, err, c.want)
-		}
-	}
+	checkErrorLine(t, got.Stderr, "UNIMPLEMENTED", "not the northbound port")
 }

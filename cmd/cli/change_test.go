@@ -28,12 +28,12 @@ func TestRefusedChange(t *testing.T) {
 	address := serve(t, server)
 	for _, line := range changes {
 		got := run(t, Options{}, append(strings.Fields(line), "--server", address)...)
-		if got.code != exit.Failed || got.stdout != "" {
-			t.Errorf("%s: exit code %d, stdout %q, want %d and nothing", line, got.code, got.stdout, exit.Failed)
+		if got.Code != exit.Failed || got.Stdout != "" {
+			t.Errorf("%s: exit code %d, stdout %q, want %d and nothing", line, got.Code, got.Stdout, exit.Failed)
 		}
-		checkErrorLine(t, got.stderr, " at "+address+": FAILED_PRECONDITION: not now\n")
-		if strings.Contains(got.stderr, "s3cret") {
-			t.Errorf("the error shows a secret: %s", got.stderr)
+		checkErrorLine(t, got.Stderr, " at "+address+": FAILED_PRECONDITION: not now\n")
+		if strings.Contains(got.Stderr, "s3cret") {
+			t.Errorf("the error shows a secret: %s", got.Stderr)
 		}
 	}
 }
@@ -85,10 +85,10 @@ func TestUnknownOutcome(t *testing.T) {
 			address, stop := serveUntil(t, server)
 			c.prepare(server, stop)
 			got := run(t, Options{}, "segment", "add", "x", "--timeout", c.timeout, "--server", address)
-			if got.code != c.want || got.stdout != "" {
-				t.Errorf("exit code %d, stdout %q, want %d and nothing", got.code, got.stdout, c.want)
+			if got.Code != c.want || got.Stdout != "" {
+				t.Errorf("exit code %d, stdout %q, want %d and nothing", got.Code, got.Stdout, c.want)
 			}
-			checkErrorLine(t, got.stderr, "add segment x at "+address, c.text)
+			checkErrorLine(t, got.Stderr, "add segment x at "+address, c.text)
 		})
 	}
 }
@@ -106,10 +106,10 @@ func TestNoSecondAttemptAtTheEnd(t *testing.T) {
 		return nil, ctx.Err()
 	}))
 	got := run(t, Options{}, "segment", "add", "x", "--timeout", "1200ms", "--server", address)
-	if got.code != exit.Failed || attempts.Load() != 1 {
-		t.Errorf("exit code %d after %d attempts", got.code, attempts.Load())
+	if got.Code != exit.Failed || attempts.Load() != 1 {
+		t.Errorf("exit code %d after %d attempts", got.Code, attempts.Load())
 	}
-	checkErrorLine(t, got.stderr, "UNAVAILABLE: no leader\n")
+	checkErrorLine(t, got.Stderr, "UNAVAILABLE: no leader\n")
 }
 
 // A list changes nothing: it just failed.
@@ -117,8 +117,8 @@ func TestListsHaveNoUnknownOutcome(t *testing.T) {
 	isolate(t)
 	server := &stub{hang: true}
 	got := run(t, Options{}, "segment", "list", "--timeout", "50ms", "--server", serve(t, server))
-	if got.code != exit.Failed {
-		t.Errorf("exit code %d, want %d", got.code, exit.Failed)
+	if got.Code != exit.Failed {
+		t.Errorf("exit code %d, want %d", got.Code, exit.Failed)
 	}
 }
 
@@ -139,20 +139,20 @@ func TestSecretFile(t *testing.T) {
 			server := &stub{}
 			got := runWith(t, c.content, Options{}, "group", "add", "x", "--secret-file", file, "--server", serve(t, server))
 			want := &slimcppb.SetSecretRequest{Group: "x", Secret: c.want}
-			if got.code != exit.Done || !proto.Equal(server.lastRequest(), want) {
-				t.Errorf("%q from %s: exit code %d, asked %v, want %v", c.content, file, got.code, server.lastRequest(), want)
+			if got.Code != exit.Done || !proto.Equal(server.lastRequest(), want) {
+				t.Errorf("%q from %s: exit code %d, asked %v, want %v", c.content, file, got.Code, server.lastRequest(), want)
 			}
 		}
 	}
 	isolate(t)
 	got := run(t, Options{}, "group", "add", "x", "--secret-file", "nowhere", "--server", "127.0.0.1:1")
-	if got.code != exit.Failed {
-		t.Errorf("exit code %d, want %d", got.code, exit.Failed)
+	if got.Code != exit.Failed {
+		t.Errorf("exit code %d, want %d", got.Code, exit.Failed)
 	}
-	checkErrorLine(t, got.stderr, "read secret", "nowhere")
+	checkErrorLine(t, got.Stderr, "read secret", "nowhere")
 	got = runWith(t, strings.Repeat("x", 64<<10+1), Options{}, "group", "add", "x", "--secret-file", "-", "--server", "127.0.0.1:1")
-	if got.code != exit.Failed || !strings.Contains(got.stderr, "larger than 64 KiB") {
-		t.Errorf("a huge secret: exit code %d, %s", got.code, got.stderr)
+	if got.Code != exit.Failed || !strings.Contains(got.Stderr, "larger than 64 KiB") {
+		t.Errorf("a huge secret: exit code %d, %s", got.Code, got.Stderr)
 	}
 }
 
@@ -183,11 +183,11 @@ func TestTopologyApply(t *testing.T) {
 	} {
 		server := &stub{empty: c.same}
 		got := run(t, Options{}, "topology", "apply", "-c", path, "--server", serve(t, server))
-		if got.code != exit.Done || got.stdout != c.want {
-			t.Errorf("exit code %d, stdout %q, want %q: %s", got.code, got.stdout, c.want, got.stderr)
+		if got.Code != exit.Done || got.Stdout != c.want {
+			t.Errorf("exit code %d, stdout %q, want %q: %s", got.Code, got.Stdout, c.want, got.Stderr)
 		}
-		if !strings.HasPrefix(got.stderr, "Warning: ") || !strings.Contains(got.stderr, "topology.links") {
-			t.Errorf("stderr %q does not warn of the links that are ignored", got.stderr)
+		if !strings.HasPrefix(got.Stderr, "Warning: ") || !strings.Contains(got.Stderr, "topology.links") {
+			t.Errorf("stderr %q does not warn of the links that are ignored", got.Stderr)
 		}
 		request, ok := server.lastRequest().(*slimcppb.ApplyFleetConfigRequest)
 		if !ok {
@@ -229,8 +229,8 @@ func TestTopologyApplySaysWhatChanges(t *testing.T) {
 	} {
 		server := &stub{preview: c.preview}
 		got := run(t, Options{}, append([]string{"topology", "apply", "-f", path, "--server", serve(t, server)}, c.flags...)...)
-		if got.code != c.code || got.stdout != c.stdout {
-			t.Errorf("%v: exit code %d, stdout %q, want %d, %q: %s", c.flags, got.code, got.stdout, c.code, c.stdout, got.stderr)
+		if got.Code != c.code || got.Stdout != c.stdout {
+			t.Errorf("%v: exit code %d, stdout %q, want %d, %q: %s", c.flags, got.Code, got.Stdout, c.code, c.stdout, got.Stderr)
 		}
 		request, applied := server.lastRequest().(*slimcppb.ApplyFleetConfigRequest)
 		if applied != c.applied || request.GetForce() != (applied && slices.Contains(c.flags, "--force")) {
@@ -252,13 +252,13 @@ func TestTopologyApplyRefusesTheFile(t *testing.T) {
 		}
 		server := &stub{}
 		got := run(t, Options{}, "topology", "apply", "-c", path, "--server", serve(t, server))
-		if got.code != exit.Failed || server.lastMethod() != "" {
-			t.Errorf("exit code %d, asked %q", got.code, server.lastMethod())
+		if got.Code != exit.Failed || server.lastMethod() != "" {
+			t.Errorf("exit code %d, asked %q", got.Code, server.lastMethod())
 		}
-		checkErrorLine(t, got.stderr, want)
+		checkErrorLine(t, got.Stderr, want)
 	}
 	got := run(t, Options{}, "topology", "apply", "-c", filepath.Join(home, "none"), "--server", "127.0.0.1:1")
-	if got.code != exit.Failed || !strings.Contains(got.stderr, "no such file") {
-		t.Errorf("exit code %d, %s", got.code, got.stderr)
+	if got.Code != exit.Failed || !strings.Contains(got.Stderr, "no such file") {
+		t.Errorf("exit code %d, %s", got.Code, got.Stderr)
 	}
 }

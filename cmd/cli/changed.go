@@ -4,14 +4,15 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
 // submitAndPrint calls an RPC that changes state. On success it prints the given sentence, followed by
 // any remarks (notes) in the response.
 func submitAndPrint[Request, Response any](
-	c *Client, printer *output.Printer, command *cobra.Command,
-	action string, request *Request, call unaryMethod[Request, Response], sentence, name string,
+	c *client.Client, printer *output.Printer, command *cobra.Command,
+	action string, request *Request, call client.UnaryMethod[Request, Response], sentence, name string,
 ) error {
 	answer, err := c.Submit(command, action, request, call)
 	if err != nil {
@@ -27,7 +28,7 @@ func submitAndPrint[Request, Response any](
 }
 
 // withChanged returns a message with the key "changed" for its document, if a replica has reported that.
-func withChanged(c *Client, message proto.Message) any {
+func withChanged(c *client.Client, message proto.Message) any {
 	if changed, known := c.Changed(); known {
 		return output.Extend(message, map[string]any{"changed": changed})
 	}
@@ -35,7 +36,7 @@ func withChanged(c *Client, message proto.Message) any {
 }
 
 // unchangedRemark returns what follows the sentence of a command that had nothing left to do.
-func unchangedRemark(c *Client) string {
+func unchangedRemark(c *client.Client) string {
 	if changed, known := c.Changed(); known && !changed {
 		return " (already so: nothing was changed)"
 	}

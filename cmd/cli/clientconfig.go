@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/userfile"
@@ -98,8 +99,8 @@ func clientSettings() []clientSetting {
 // settingsPath returns the path of slimctl's configuration file, which need not exist. named is true if
 // a flag or an environment variable gave the path.
 func settingsPath(command *cobra.Command) (path string, named bool) {
-	path, _ = command.Flags().GetString(configFlag) // If the command has no such flag, path is empty.
-	path = cmp.Or(path, os.Getenv(slimctlProgram.EnvVariable(configFlag)))
+	path, _ = command.Flags().GetString(client.ConfigFlag) // If the command has no such flag, path is empty.
+	path = cmp.Or(path, os.Getenv(client.Slimctl.EnvVariable(client.ConfigFlag)))
 	return dial.ClientFilePath(path), path != ""
 }
 

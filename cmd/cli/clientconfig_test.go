@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
@@ -18,7 +19,7 @@ func runConfig(t *testing.T, path string, arguments ...string) (stdout string, c
 	t.Helper()
 	var output bytes.Buffer
 	root := &cobra.Command{Use: "slimctl"}
-	root.PersistentFlags().String(configFlag, "", "")
+	root.PersistentFlags().String(client.ConfigFlag, "", "")
 	root.AddCommand(NewConfigCommand())
 	root.SetOut(&output)
 	root.SetErr(&output)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
@@ -22,11 +23,11 @@ import (
 const defaultLongWait = 10 * time.Minute
 
 // longWaitHelp is the sentence about defaultLongWait in the help of a command.
-const longWaitHelp = "--" + timeoutFlag + " limits the wait (10m if it is not given)."
+const longWaitHelp = "--" + client.TimeoutFlag + " limits the wait (10m if it is not given)."
 
 // clusterCommand builds "cluster", whose subcommands manage the replicas. offline are further
 // subcommands, which need no server.
-func clusterCommand(c *Client, printer *output.Printer, offline ...*cobra.Command) *cobra.Command {
+func clusterCommand(c *client.Client, printer *output.Printer, offline ...*cobra.Command) *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "cluster", Short: "The replicas of the control plane"},
 		append([]*cobra.Command{
 			initCommand(c, printer), joinClusterCommand(c, printer), leaveCommand(c, printer),
@@ -35,16 +36,16 @@ func clusterCommand(c *Client, printer *output.Printer, offline ...*cobra.Comman
 		}, offline...)...)
 }
 
-func initCommand(c *Client, printer *output.Printer) *cobra.Command {
+func initCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:         "init",
-		Annotations: map[string]string{singleServerAnnotation: ""},
+		Annotations: map[string]string{client.SingleServerAnnotation: ""},
 		Short:       "Create a new cluster from this replica",
 		Long: "Create a new cluster from the replica at --server. Run it once, on one replica; the others join it. " +
 			"On a member it changes nothing. It is refused if a replica of cluster.join has a cluster.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			answer, err := c.Submit(command, "init", &slimcppb.InitRequest{}, API.Init)
+			answer, err := c.Submit(command, "init", &slimcppb.InitRequest{}, client.API.Init)
 			if err != nil {
 				return err
 			}
@@ -59,10 +60,10 @@ func initCommand(c *Client, printer *output.Printer) *cobra.Command {
 	}
 }
 
-func joinClusterCommand(c *Client, printer *output.Printer) *cobra.Command {
+func joinClusterCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:         "join HOST:PORT",
-		Annotations: map[string]string{singleServerAnnotation: ""},
+		Annotations: map[string]string{client.SingleServerAnnotation: ""},
 		Short:       "Join this replica to a cluster",
 		Long: "Join the replica at --server to the cluster of the member whose cluster port is HOST:PORT. " +
 			"The new member has no vote at first; the command shows its progress and returns when it votes, " +
@@ -73,10 +74,10 @@ func joinClusterCommand(c *Client, printer *output.Printer) *cobra.Command {
 	}
 }
 
-func joinCluster(c *Client, printer *output.Printer, command *cobra.Command, address string) error {
+func joinCluster(c *client.Client, printer *output.Printer, command *cobra.Command, address string) error {
 	var last *slimcppb.JoinProgress
-	reached := &callProgress{}
-	err := c.Connect(command, defaultLongWait, "join "+address, func(ctx context.Context, api API) error {
+	reached := &client.Progress{}
+	err := c.Connect(command, defaultLongWait, "join "+address, func(ctx context.Context, api client.API) error {
 		stream, err := api.Join(ctx, &slimcppb.JoinClusterRequest{Address: address})
 		if err != nil {
 			return err
@@ -88,8 +89,8 @@ func joinCluster(c *Client, printer *output.Printer, command *cobra.Command, add
 		// Progress arrives only after the cluster has admitted the replica. So the join succeeded, and
 		// only the wait until the replica becomes a voter failed.
 		return exit.WithCode(exit.UnknownOutcome, fmt.Errorf("%s joined, does not vote yet; repeat the command to wait for it: %w", last.GetReplicaId(), err))
-	case err != nil && reached.isOutcomeUnknown(err):
-		return unknownOutcome(err)
+	case err != nil && reached.IsOutcomeUnknown(err):
+		return client.UnknownOutcomeError(err)
 	case err != nil || printer.Format.IsHumanReadable():
 		return err
 	}
@@ -99,7 +100,7 @@ func joinCluster(c *Client, printer *output.Printer, command *cobra.Command, add
 // followJoin prints each step of a replica's join, and shows a countdown until the replica becomes a voter.
 func followJoin(printer *output.Printer, command *cobra.Command, stream grpc.ServerStreamingClient[slimcppb.JoinProgress], seen func(*slimcppb.JoinProgress)) error {
 	stop := func() {}
-	err := receive(stream, func(progress *slimcppb.JoinProgress) error {
+	err := client.Receive(stream, func(progress *slimcppb.JoinProgress) error {
 		stop()
 		seen(progress)
 		if printer.Format.IsHumanReadable() {
@@ -128,16 +129,16 @@ func voterCountdown(wait time.Duration) func() string {
 	}
 }
 
-func leaveCommand(c *Client, printer *output.Printer) *cobra.Command {
+func leaveCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:         "leave",
-		Annotations: map[string]string{singleServerAnnotation: ""},
+		Annotations: map[string]string{client.SingleServerAnnotation: ""},
 		Short:       "Remove this replica from its cluster for good",
 		Long: "Remove the replica at --server from its cluster for good: its process ends, and it joins again only with a new data directory. " +
 			"A leader transfers the leadership first.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			answer, err := c.Submit(command, "leave", &slimcppb.LeaveRequest{}, API.Leave)
+			answer, err := c.Submit(command, "leave", &slimcppb.LeaveRequest{}, client.API.Leave)
 			if err != nil {
 				return err
 			}
@@ -147,13 +148,13 @@ func leaveCommand(c *Client, printer *output.Printer) *cobra.Command {
 }
 
 // replicaCommand builds a subcommand whose one argument is the name or id of a cluster member.
-func replicaCommand(c *Client, verb, short, long string, run func(*cobra.Command, string) error) *cobra.Command {
+func replicaCommand(c *client.Client, verb, short, long string, run func(*cobra.Command, string) error) *cobra.Command {
 	command := verbCommand(verb+" REPLICA", short, func(command *cobra.Command, args []string) error { return run(command, args[0]) }, replicaNames(c))
 	command.Long = short + ". REPLICA is a name, or an id if several members have that name. " + long
 	return command
 }
 
-func removeReplicaCommand(c *Client, printer *output.Printer) *cobra.Command {
+func removeReplicaCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return replicaCommand(c, "remove", "Remove a member from the cluster for good",
 		"Its id never joins again; its process ends if it runs. A leader transfers the leadership first. "+
 			"You may repeat the command; use the id if a replica of the same name may have joined since.",
@@ -162,7 +163,7 @@ func removeReplicaCommand(c *Client, printer *output.Printer) *cobra.Command {
 
 // removeReplica resolves a member's name to its id, and removes the member by that id. A retry by name
 // could remove another replica that has since joined under the same name.
-func removeReplica(c *Client, printer *output.Printer, command *cobra.Command, replica string) error {
+func removeReplica(c *client.Client, printer *output.Printer, command *cobra.Command, replica string) error {
 	answer, err := clusterStatus(c, command, "remove "+replica)
 	if err != nil {
 		return err
@@ -172,14 +173,14 @@ func removeReplica(c *Client, printer *output.Printer, command *cobra.Command, r
 	if len(meant) == 1 {
 		id = meant[0].GetReplicaId()
 	}
-	return submitAndPrint(c, printer, command, "remove "+id, &slimcppb.RemoveReplicaRequest{Replica: id}, API.RemoveReplica, "Replica '"+replica+"' is removed", replica)
+	return submitAndPrint(c, printer, command, "remove "+id, &slimcppb.RemoveReplicaRequest{Replica: id}, client.API.RemoveReplica, "Replica '"+replica+"' is removed", replica)
 }
 
-func clusterStatus(c *Client, command *cobra.Command, action string) (*slimcppb.ClusterStatusResponse, error) {
-	return c.Fetch(command, action, &slimcppb.ClusterStatusRequest{}, API.ClusterStatus)
+func clusterStatus(c *client.Client, command *cobra.Command, action string) (*slimcppb.ClusterStatusResponse, error) {
+	return c.Fetch(command, action, &slimcppb.ClusterStatusRequest{}, client.API.ClusterStatus)
 }
 
-func allowCommand(c *Client, printer *output.Printer) *cobra.Command {
+func allowCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "allow NAME",
 		Short: "Let a new replica join under the name of a removed one",
@@ -187,27 +188,27 @@ func allowCommand(c *Client, printer *output.Printer) *cobra.Command {
 			"a removed name cannot join, because the old certificate may still be valid. You may repeat the command.",
 		Args: cmdline.NamedArgs("NAME"),
 		RunE: func(command *cobra.Command, args []string) error {
-			return submitAndPrint(c, printer, command, "allow "+args[0], &slimcppb.AllowReplicaRequest{Name: args[0]}, API.AllowReplica, "A new replica may join as '"+args[0]+"'", args[0])
+			return submitAndPrint(c, printer, command, "allow "+args[0], &slimcppb.AllowReplicaRequest{Name: args[0]}, client.API.AllowReplica, "A new replica may join as '"+args[0]+"'", args[0])
 		},
 	}
 }
 
-func promoteCommand(c *Client, printer *output.Printer) *cobra.Command {
+func promoteCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return replicaCommand(c, "promote", "Give a member a vote", "It must be healthy. You may repeat the command.",
 		func(command *cobra.Command, replica string) error {
-			return submitAndPrint(c, printer, command, "promote "+replica, &slimcppb.PromoteReplicaRequest{Replica: replica}, API.PromoteReplica, "Replica '"+replica+"' votes", replica)
+			return submitAndPrint(c, printer, command, "promote "+replica, &slimcppb.PromoteReplicaRequest{Replica: replica}, client.API.PromoteReplica, "Replica '"+replica+"' votes", replica)
 		})
 }
 
-func demoteCommand(c *Client, printer *output.Printer) *cobra.Command {
+func demoteCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return replicaCommand(c, "demote", "Take the vote of a member", "It keeps replicating, and gets no vote until it is promoted. A leader transfers the leadership first.",
 		func(command *cobra.Command, replica string) error {
 			sentence := "Replica '" + replica + "' demoted: it no longer votes"
-			return submitAndPrint(c, printer, command, "demote "+replica, &slimcppb.DemoteReplicaRequest{Replica: replica}, API.DemoteReplica, sentence, replica)
+			return submitAndPrint(c, printer, command, "demote "+replica, &slimcppb.DemoteReplicaRequest{Replica: replica}, client.API.DemoteReplica, sentence, replica)
 		})
 }
 
-func transferCommand(c *Client, printer *output.Printer) *cobra.Command {
+func transferCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leader [REPLICA]",
 		Short: "Transfer the leadership to another member",
@@ -217,7 +218,7 @@ func transferCommand(c *Client, printer *output.Printer) *cobra.Command {
 		ValidArgsFunction: completeArgs(replicaNames(c)),
 		RunE: func(command *cobra.Command, args []string) error {
 			request := &slimcppb.TransferLeadershipRequest{To: strings.Join(args, "")}
-			answer, err := c.Submit(command, "transfer-leader", request, API.TransferLeadership)
+			answer, err := c.Submit(command, "transfer-leader", request, client.API.TransferLeadership)
 			if err != nil {
 				return err
 			}
@@ -226,7 +227,7 @@ func transferCommand(c *Client, printer *output.Printer) *cobra.Command {
 	}
 }
 
-func finalizeCommand(c *Client, printer *output.Printer) *cobra.Command {
+func finalizeCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "finalize-upgrade",
 		Short: "Activate what the new version of all members added",
@@ -234,7 +235,7 @@ func finalizeCommand(c *Client, printer *output.Printer) *cobra.Command {
 			"Until then you can return to the previous version; afterwards you cannot.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			answer, err := c.Submit(command, "finalize-upgrade", &slimcppb.FinalizeUpgradeRequest{}, API.FinalizeUpgrade)
+			answer, err := c.Submit(command, "finalize-upgrade", &slimcppb.FinalizeUpgradeRequest{}, client.API.FinalizeUpgrade)
 			if err != nil {
 				return err
 			}

@@ -181,8 +181,8 @@ func (s *stub) RestoreSnapshot(stream grpc.ClientStreamingServer[slimcppb.Restor
 func TestClusterStatusOfANonMember(t *testing.T) {
 	isolate(t)
 	got := run(t, Options{}, "cluster", "status", "--server", serve(t, &stub{empty: true}))
-	if got.code != exit.Done || !strings.HasPrefix(got.stdout, "Replica cp-1 is not a member of a cluster: ") {
-		t.Errorf("exit code %d:\n%s%s", got.code, got.stdout, got.stderr)
+	if got.Code != exit.Done || !strings.HasPrefix(got.Stdout, "Replica cp-1 is not a member of a cluster: ") {
+		t.Errorf("exit code %d:\n%s%s", got.Code, got.Stdout, got.Stderr)
 	}
 }
 
@@ -207,13 +207,13 @@ func TestQuorumLost(t *testing.T) {
 	isolate(t)
 	address := serve(t, &stub{alone: true})
 	got := run(t, Options{}, "cluster", "status", "--server", address)
-	if got.code != exit.Done || got.stderr != "" {
-		t.Errorf("exit code %d: %s", got.code, got.stderr)
+	if got.Code != exit.Done || got.Stderr != "" {
+		t.Errorf("exit code %d: %s", got.Code, got.Stderr)
 	}
-	compareGolden(t, filepath.Join("testdata", "slim-cp", "cluster-status-alone.txt"), got.stdout)
+	compareGolden(t, filepath.Join("testdata", "slim-cp", "cluster-status-alone.txt"), got.Stdout)
 	got = run(t, Options{}, "cluster", "status", "-o", "json", "--server", address)
-	if !strings.Contains(got.stdout, "quorum lost") || strings.Contains(got.stdout, "LEADER") {
-		t.Errorf("the document is\n%s", got.stdout)
+	if !strings.Contains(got.Stdout, "quorum lost") || strings.Contains(got.Stdout, "LEADER") {
+		t.Errorf("the document is\n%s", got.Stdout)
 	}
 }
 
@@ -235,8 +235,8 @@ func TestSlowMembersAreNoLostQuorum(t *testing.T) {
 	for _, asked := range []string{"cp-1-0a1b2c3d", "cp-2-00000002"} {
 		isolate(t)
 		got := run(t, Options{}, "cluster", "status", "-o", "json", "--server", serve(t, &stub{slow: slow(asked)}))
-		if got.code != exit.Done || strings.Contains(got.stdout, "quorum lost") || !strings.Contains(got.stdout, "LEADER") {
-			t.Errorf("%s was asked: exit code %d:\n%s", asked, got.code, got.stdout)
+		if got.Code != exit.Done || strings.Contains(got.Stdout, "quorum lost") || !strings.Contains(got.Stdout, "LEADER") {
+			t.Errorf("%s was asked: exit code %d:\n%s", asked, got.Code, got.Stdout)
 		}
 	}
 }
@@ -255,10 +255,10 @@ func TestUnfinishedJoin(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			isolate(t)
 			got := run(t, Options{}, "cluster", "join", "cp-1.example:50053", "--timeout", "1s", "--server", serve(t, c.server))
-			if got.code != c.code {
-				t.Errorf("exit code %d, want %d", got.code, c.code)
+			if got.Code != c.code {
+				t.Errorf("exit code %d, want %d", got.Code, c.code)
 			}
-			checkErrorLine(t, got.stderr, c.want)
+			checkErrorLine(t, got.Stderr, c.want)
 		})
 	}
 }
@@ -269,10 +269,10 @@ func TestSnapshotFileTrouble(t *testing.T) {
 	address := serve(t, &stub{snapshot: savedState(t)})
 	file := filepath.Join(home, "none", "state")
 	got := run(t, Options{}, "snapshot", "save", file, "--server", address)
-	if got.code != exit.Failed || strings.Contains(got.stderr, address) {
-		t.Errorf("exit code %d: %s", got.code, got.stderr)
+	if got.Code != exit.Failed || strings.Contains(got.Stderr, address) {
+		t.Errorf("exit code %d: %s", got.Code, got.Stderr)
 	}
-	checkErrorLine(t, got.stderr, "Error: save snapshot: open "+file+": no such file or directory\n")
+	checkErrorLine(t, got.Stderr, "Error: save snapshot: open "+file+": no such file or directory\n")
 }
 
 func TestSnapshotCommands(t *testing.T) {
@@ -282,15 +282,15 @@ func TestSnapshotCommands(t *testing.T) {
 	want := "cluster: c1\n  last change: -\n  nodes: 0, links: 0, names: 0, segments: 1, secrets: 0\n"
 	for _, line := range []string{"save " + file + " --server " + address, "inspect " + file} {
 		got := run(t, Options{}, append([]string{"snapshot"}, strings.Fields(line)...)...)
-		if got.code != exit.Done || !strings.Contains(got.stdout, want) {
-			t.Errorf("%s: exit code %d:\n%s%s", line, got.code, got.stdout, got.stderr)
+		if got.Code != exit.Done || !strings.Contains(got.Stdout, want) {
+			t.Errorf("%s: exit code %d:\n%s%s", line, got.Code, got.Stdout, got.Stderr)
 		}
 	}
 	saved := string(server.snapshot)
 	for _, force := range []bool{false, true} {
 		got := run(t, Options{}, "snapshot", "restore", file, "--server", address, fmt.Sprintf("--force=%v", force), "-o", "wide")
-		if got.code != exit.Done || !strings.Contains(got.stdout, "generation: 2") || string(server.snapshot) != saved {
-			t.Errorf("restore: exit code %d:\n%s%s", got.code, got.stdout, got.stderr)
+		if got.Code != exit.Done || !strings.Contains(got.Stdout, "generation: 2") || string(server.snapshot) != saved {
+			t.Errorf("restore: exit code %d:\n%s%s", got.Code, got.Stdout, got.Stderr)
 		}
 		if first, ok := server.lastRequest().(*slimcppb.RestoreSnapshotRequest); !ok || first.GetOptions().GetForce() != force {
 			t.Errorf("restore with force %v asked %v", force, server.lastRequest())
@@ -308,8 +308,8 @@ func TestSnapshotGoesWhereItIsAskedTo(t *testing.T) {
 	server := &stub{snapshot: savedState(t)}
 	address := serve(t, server)
 	got := run(t, Options{}, "snapshot", "save", "-", "--server", address)
-	if got.code != exit.Done || got.stdout != string(server.snapshot) {
-		t.Errorf("to standard output: exit code %d, %d bytes: %s", got.code, len(got.stdout), got.stderr)
+	if got.Code != exit.Done || got.Stdout != string(server.snapshot) {
+		t.Errorf("to standard output: exit code %d, %d bytes: %s", got.Code, len(got.Stdout), got.Stderr)
 	}
 
 	pipe := filepath.Join(home, "pipe")
@@ -322,8 +322,8 @@ func TestSnapshotGoesWhereItIsAskedTo(t *testing.T) {
 		read <- string(content)
 	}()
 	got = run(t, Options{}, "snapshot", "save", pipe, "--server", address)
-	if content := <-read; got.code != exit.Done || content != string(server.snapshot) {
-		t.Errorf("to a pipe: exit code %d, %d bytes: %s", got.code, len(content), got.stderr)
+	if content := <-read; got.Code != exit.Done || content != string(server.snapshot) {
+		t.Errorf("to a pipe: exit code %d, %d bytes: %s", got.Code, len(content), got.Stderr)
 	}
 	if info, err := os.Lstat(pipe); err != nil || info.Mode()&os.ModeNamedPipe == 0 {
 		t.Errorf("the pipe became %v, %v", info.Mode(), err)
@@ -335,12 +335,12 @@ func TestSnapshotGoesWhereItIsAskedTo(t *testing.T) {
 	}
 	got = run(t, Options{}, "snapshot", "save", link, "--server", address)
 	content, err := os.ReadFile(victim)
-	if got.code != exit.Done || err != nil || string(content) != "mine" {
-		t.Errorf("over a link: exit code %d, it leads to %q, %v: %s", got.code, content, err, got.stderr)
+	if got.Code != exit.Done || err != nil || string(content) != "mine" {
+		t.Errorf("over a link: exit code %d, it leads to %q, %v: %s", got.Code, content, err, got.Stderr)
 	}
 
 	server.snapshot = server.snapshot[:len(server.snapshot)/2]
-	if got := run(t, Options{}, "snapshot", "save", "-", "--server", address); got.code == exit.Done {
+	if got := run(t, Options{}, "snapshot", "save", "-", "--server", address); got.Code == exit.Done {
 		t.Error("half a state went to standard output, and the exit code is 0")
 	}
 }
@@ -390,8 +390,8 @@ func TestBadSnapshotIsNotKept(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := run(t, Options{}, "snapshot", "save", file, "--server", serve(t, server))
-			if got.code != exit.Failed || strings.Count(got.stderr, "\n") != 1 || strings.Contains(got.stderr, "rpc error") {
-				t.Errorf("exit code %d: %s", got.code, got.stderr)
+			if got.Code != exit.Failed || strings.Count(got.Stderr, "\n") != 1 || strings.Contains(got.Stderr, "rpc error") {
+				t.Errorf("exit code %d: %s", got.Code, got.Stderr)
 			}
 			content, err := os.ReadFile(file)
 			entries, _ := os.ReadDir(home)
@@ -417,9 +417,9 @@ func TestInspectTellsWhatIsWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := run(t, Options{}, "snapshot", "inspect", file)
-	if got.code != exit.Failed || !strings.Contains(got.stderr, "the index is 9223372036854775808") ||
-		!strings.Contains(got.stderr, "the term is 9223372036854775808") || !strings.Contains(got.stderr, "2 problems") {
-		t.Errorf("exit code %d: %s%s", got.code, got.stdout, got.stderr)
+	if got.Code != exit.Failed || !strings.Contains(got.Stderr, "the index is 9223372036854775808") ||
+		!strings.Contains(got.Stderr, "the term is 9223372036854775808") || !strings.Contains(got.Stderr, "2 problems") {
+		t.Errorf("exit code %d: %s%s", got.Code, got.Stdout, got.Stderr)
 	}
 }
 
@@ -432,8 +432,8 @@ func TestDamagedSnapshotIsNotSent(t *testing.T) {
 	}
 	server := &stub{}
 	got := run(t, Options{}, "snapshot", "restore", file, "--server", serve(t, server))
-	if got.code != exit.Failed || server.calls() != 0 || !strings.Contains(got.stderr, file) {
-		t.Errorf("exit code %d after %d calls: %s", got.code, server.calls(), got.stderr)
+	if got.Code != exit.Failed || server.calls() != 0 || !strings.Contains(got.Stderr, file) {
+		t.Errorf("exit code %d after %d calls: %s", got.Code, server.calls(), got.Stderr)
 	}
 }
 
@@ -473,8 +473,8 @@ func TestChangeIsSentAgain(t *testing.T) {
 				return handler(ctx, request)
 			}))
 			got := run(t, Options{}, "segment", "add", "x", "--server", address)
-			if got.code != c.code || len(ids) != c.calls {
-				t.Errorf("exit code %d after %d calls, want %d after %d: %s", got.code, len(ids), c.code, c.calls, got.stderr)
+			if got.Code != c.code || len(ids) != c.calls {
+				t.Errorf("exit code %d after %d calls, want %d after %d: %s", got.Code, len(ids), c.code, c.calls, got.Stderr)
 			}
 			for _, id := range ids {
 				if id == "" || id != ids[0] {
@@ -498,7 +498,7 @@ func TestStaleList(t *testing.T) {
 	}))
 	fresh := run(t, Options{}, "node", "list", "--server", address)
 	old := run(t, Options{}, "node", "list", "--stale", "--server", address)
-	if fresh.stderr != "" || old.stderr != "As of index 42, at most 1.5s old\n" || old.stdout != fresh.stdout {
-		t.Errorf("stderr %q and %q, stdout\n%s\n%s", fresh.stderr, old.stderr, fresh.stdout, old.stdout)
+	if fresh.Stderr != "" || old.Stderr != "As of index 42, at most 1.5s old\n" || old.Stdout != fresh.Stdout {
+		t.Errorf("stderr %q and %q, stdout\n%s\n%s", fresh.Stderr, old.Stderr, fresh.Stdout, old.Stdout)
 	}
 }

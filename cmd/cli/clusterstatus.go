@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -20,13 +21,13 @@ import (
 
 // clusterCheck is "cluster status".
 type clusterCheck struct {
-	client           *Client
+	client           *client.Client
 	printer          *output.Printer
 	wait, exitCode   bool
 	expectedReplicas uint
 }
 
-func clusterStatusCommand(c *Client, printer *output.Printer) *cobra.Command {
+func clusterStatusCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	s := &clusterCheck{client: c, printer: printer}
 	command := &cobra.Command{
 		Use:     "status",
@@ -34,7 +35,7 @@ func clusterStatusCommand(c *Client, printer *output.Printer) *cobra.Command {
 		Short:   "Show the replicas, who leads, and how many may fail",
 		Long: "Show the replicas, who leads, and how many may fail, as the replica at --server sees it. It needs no leader.\n\n" +
 			"With --wait it returns as soon as somebody leads and every replica is healthy, ready and, unless an operator demoted it, " +
-			"votes, which is when the next one may be restarted; --" + timeoutFlag + " then limits the whole wait (1m if it is not given). " +
+			"votes, which is when the next one may be restarted; --" + client.TimeoutFlag + " then limits the whole wait (1m if it is not given). " +
 			"A replica that has not joined yet is not missed, so a script that has just started replicas gives --expect-replicas.\n\n" +
 			"Exit codes: 0 whatever the answer says; with --wait or --exit-code 4 if nobody leads, or a replica is not healthy, not ready " +
 			"or does not vote yet. The message says which.",
@@ -48,8 +49,8 @@ func clusterStatusCommand(c *Client, printer *output.Printer) *cobra.Command {
 }
 
 func (s *clusterCheck) run(command *cobra.Command) error {
-	query := func(ctx context.Context, api API) (*slimcppb.ClusterStatusResponse, error) {
-		answer, warnings, err := clusterStatusWithExpiry(ctx, api)
+	query := func(ctx context.Context, api client.API) (*slimcppb.ClusterStatusResponse, error) {
+		answer, warnings, err := client.ClusterStatusWithExpiry(ctx, api)
 		if err == nil {
 			answer.Notes = append(answer.Notes, warnings...)
 		}

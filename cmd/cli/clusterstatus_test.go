@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // clusterServer is a control plane that answers cluster status as the test says.
@@ -75,12 +76,12 @@ func TestClusterStatusSaysWhenTheNextReplicaMayGo(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			server := &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) { return threeReplicas(c.change), nil }}
 			address := serve(t, server)
-			if got := run(t, Options{}, "cluster", "status", "--server", address); got.code != 0 {
-				t.Errorf("without --exit-code: %d %s", got.code, got.stderr)
+			if got := run(t, Options{}, "cluster", "status", "--server", address); got.Code != 0 {
+				t.Errorf("without --exit-code: %d %s", got.Code, got.Stderr)
 			}
 			got := run(t, Options{}, "cluster", "status", "--exit-code", "--server", address)
-			if got.code != c.code || !strings.Contains(got.stderr, c.says) || !strings.Contains(got.stdout, "READY") {
-				t.Errorf("exit code %d, %s%s", got.code, got.stdout, got.stderr)
+			if got.Code != c.code || !strings.Contains(got.Stderr, c.says) || !strings.Contains(got.Stdout, "READY") {
+				t.Errorf("exit code %d, %s%s", got.Code, got.Stdout, got.Stderr)
 			}
 		})
 	}
@@ -99,15 +100,15 @@ func TestClusterStatusWaits(t *testing.T) {
 		return threeReplicas(func(*slimcppb.ClusterStatusResponse) {}), nil
 	}}
 	got := run(t, Options{}, "cluster", "status", "--wait", "--server", serve(t, server))
-	if got.code != 0 || server.asked.Load() != 3 {
-		t.Errorf("exit code %d after %d looks: %s", got.code, server.asked.Load(), got.stderr)
+	if got.Code != 0 || server.asked.Load() != 3 {
+		t.Errorf("exit code %d after %d looks: %s", got.Code, server.asked.Load(), got.Stderr)
 	}
 	never := &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) {
 		return threeReplicas(func(a *slimcppb.ClusterStatusResponse) { a.Replicas[0].Ready = &no }), nil
 	}}
 	got = run(t, Options{}, "cluster", "status", "--wait", "--timeout", "1s", "--server", serve(t, never))
-	if got.code != exit.NotConverged || never.asked.Load() < 2 || !strings.Contains(got.stderr, "cp-1 is not ready") {
-		t.Errorf("exit code %d after %d looks: %s", got.code, never.asked.Load(), got.stderr)
+	if got.Code != exit.NotConverged || never.asked.Load() < 2 || !strings.Contains(got.Stderr, "cp-1 is not ready") {
+		t.Errorf("exit code %d after %d looks: %s", got.Code, never.asked.Load(), got.Stderr)
 	}
 }
 
@@ -119,12 +120,12 @@ func TestClusterStatusWaitsForExpectedReplicas(t *testing.T) {
 	}}
 	args := []string{"cluster", "status", "--expect-replicas", "3", "--server", serve(t, server)}
 	got := run(t, Options{}, args...)
-	if got.code != exit.NotConverged || !strings.Contains(got.stderr, "1 of 3 expected replicas") {
-		t.Errorf("with one member: exit code %d, %s", got.code, got.stderr)
+	if got.Code != exit.NotConverged || !strings.Contains(got.Stderr, "1 of 3 expected replicas") {
+		t.Errorf("with one member: exit code %d, %s", got.Code, got.Stderr)
 	}
 	got = run(t, Options{}, append(args, "--wait")...)
-	if got.code != 0 || server.asked.Load() != 3 {
-		t.Errorf("exit code %d after %d looks: %s", got.code, server.asked.Load(), got.stderr)
+	if got.Code != 0 || server.asked.Load() != 3 {
+		t.Errorf("exit code %d after %d looks: %s", got.Code, server.asked.Load(), got.Stderr)
 	}
 }
 
@@ -140,13 +141,13 @@ func TestClusterStatusShowsWhatWasRefused(t *testing.T) {
 			}), nil
 		}}
 		got := run(t, Options{}, append([]string{"cluster", "status", "--server", serve(t, server)}, args...)...)
-		if got.code != 0 {
-			t.Fatal(got.stderr)
+		if got.Code != 0 {
+			t.Fatal(got.Stderr)
 		}
-		return got.stdout
+		return got.Stdout
 	}
 	refused := &slimcppb.ConnectionCounters{Open: 2, ClosedIdle: 7, ClosedTooMuch: 1, Held: 5, Full: 4}
-	wantParts(t, status(refused), "REFUSED", "nodes: 7 idle,", "nodes: 4 times full")
+	clitest.WantParts(t, status(refused), "REFUSED", "nodes: 7 idle,", "nodes: 4 times full")
 	table := strings.Split(strings.TrimRight(status(refused, "-o", "wide"), "\n"), "\n")
 	for i, end := range []string{"nodes: 7 idle, nodes: 1 sent too much, nodes: 4 times full", "nothing", "-"} {
 		if line := strings.TrimRight(strings.TrimSuffix(table[len(table)-3+i], "-"), " "); !strings.HasSuffix(line, "  "+end) {
@@ -181,7 +182,7 @@ func TestClusterStatusPutsReasonsBelowTheTable(t *testing.T) {
 			a.Replicas[0], a.Replicas[2] = a.Replicas[2], a.Replicas[0]
 		}), nil
 	}})
-	got := run(t, Options{}, "cluster", "status", "--server", address).stdout
+	got := run(t, Options{}, "cluster", "status", "--server", address).Stdout
 	table, below, _ := strings.Cut(got, "\n\ncp-3: ")
 	if strings.Join(strings.Fields(below), " ") != output.Printable(reason) || !strings.Contains(table, " unreachable ") ||
 		strings.Index(table, "  cp-3 ") < strings.Index(table, "  cp-2 ") {
@@ -205,7 +206,7 @@ func TestUpgradeSaysWhatIsLeft(t *testing.T) {
 				}
 			}), nil
 		}})
-		said := run(t, Options{}, "cluster", "status", "--server", address).stdout + run(t, Options{}, "cluster", "finalize-upgrade", "--server", address).stderr
+		said := run(t, Options{}, "cluster", "status", "--server", address).Stdout + run(t, Options{}, "cluster", "finalize-upgrade", "--server", address).Stderr
 		if got := strings.Join(regexp.MustCompile(`first upgrade.*|All replicas are upgraded`).FindAllString(said, -1), "; "); got != want {
 			t.Errorf("with %d upgraded replicas: %q, want %q", upgraded, got, want)
 		}
@@ -224,7 +225,7 @@ func TestAnOutdatedReplicaDoesNotAdviseToFinalize(t *testing.T) {
 				outdate(a.Replicas[1])
 			}), nil
 		}})
-		said := run(t, Options{}, "cluster", "status", "--server", address).stdout
+		said := run(t, Options{}, "cluster", "status", "--server", address).Stdout
 		if !strings.Contains(said, "leader: cp-1") || strings.Contains(said, "finalize-upgrade") {
 			t.Errorf("a replica that %s says:\n%s", name, said)
 		}

@@ -82,8 +82,8 @@ func TestSpellings(t *testing.T) {
 			if c.method == "ExplainRoute" { // it does not work
 				want = exit.NotConverged
 			}
-			if got := run(t, Options{Dialect: c.dialect}, arguments...); got.code != want {
-				t.Fatalf("exit code %d: %s", got.code, got.stderr)
+			if got := run(t, Options{Dialect: c.dialect}, arguments...); got.Code != want {
+				t.Fatalf("exit code %d: %s", got.Code, got.Stderr)
 			}
 			if c.method == "Convergence" { // The notes of the other replicas are asked for afterwards.
 				if server.lastMethod() != "ClusterStatus" {
@@ -164,12 +164,12 @@ func TestWrongUsage(t *testing.T) {
 			isolate(t)
 			server := &stub{}
 			got := run(t, Options{Dialect: c.dialect, Server: serve(t, server)}, strings.Fields(c.line)...)
-			if got.code != exit.Usage || got.stdout != "" {
-				t.Errorf("exit code %d, stdout %q; want %d and nothing", got.code, got.stdout, exit.Usage)
+			if got.Code != exit.Usage || got.Stdout != "" {
+				t.Errorf("exit code %d, stdout %q; want %d and nothing", got.Code, got.Stdout, exit.Usage)
 			}
-			checkErrorLine(t, got.stderr, c.want...)
-			if strings.Contains(got.stderr, "hidden") {
-				t.Errorf("the error shows a credential: %s", got.stderr)
+			checkErrorLine(t, got.Stderr, c.want...)
+			if strings.Contains(got.Stderr, "hidden") {
+				t.Errorf("the error shows a credential: %s", got.Stderr)
 			}
 			if server.lastMethod() != "" {
 				t.Errorf("asked %s", server.lastMethod())
@@ -221,8 +221,8 @@ func TestRefusals(t *testing.T) {
 	for _, c := range cases {
 		server.fail = c.answer
 		got := run(t, Options{Dialect: c.dialect}, append(strings.Fields(c.line), "--server", address)...)
-		if got.code != exit.Failed || got.stdout != "" || got.stderr != c.want {
-			t.Errorf("%s: exit code %d, stdout %q, stderr\n%q; want %d, nothing and\n%q", c.line, got.code, got.stdout, got.stderr, exit.Failed, c.want)
+		if got.Code != exit.Failed || got.Stdout != "" || got.Stderr != c.want {
+			t.Errorf("%s: exit code %d, stdout %q, stderr\n%q; want %d, nothing and\n%q", c.line, got.Code, got.Stdout, got.Stderr, exit.Failed, c.want)
 		}
 	}
 }
@@ -233,20 +233,20 @@ func TestNobodyListens(t *testing.T) {
 	address := listener.Addr().String()
 	_ = listener.Close()
 	got := run(t, Options{}, "node", "list", "--server", address)
-	if got.code != exit.Failed {
-		t.Errorf("exit code %d, want %d", got.code, exit.Failed)
+	if got.Code != exit.Failed {
+		t.Errorf("exit code %d, want %d", got.Code, exit.Failed)
 	}
-	checkErrorLine(t, got.stderr, "list nodes at "+address, "UNAVAILABLE", "connection refused")
+	checkErrorLine(t, got.Stderr, "list nodes at "+address, "UNAVAILABLE", "connection refused")
 }
 
 func TestTimeoutCoversTheAnswer(t *testing.T) {
 	isolate(t)
 	server := &stub{hang: true}
 	got := run(t, Options{}, "node", "list", "--timeout", "500ms", "--server", serve(t, server))
-	if got.code != exit.Failed || server.lastMethod() != "ListNodes" {
-		t.Errorf("exit code %d after %q, want %d", got.code, server.lastMethod(), exit.Failed)
+	if got.Code != exit.Failed || server.lastMethod() != "ListNodes" {
+		t.Errorf("exit code %d after %q, want %d", got.Code, server.lastMethod(), exit.Failed)
 	}
-	checkErrorLine(t, got.stderr, ": no answer within 500ms\n")
+	checkErrorLine(t, got.Stderr, ": no answer within 500ms\n")
 }
 
 // TestLargeAnswer: upstream's tool cannot read more than 4 MiB in one message.
@@ -254,7 +254,7 @@ func TestLargeAnswer(t *testing.T) {
 	isolate(t)
 	const size = 5 << 20
 	got := run(t, Options{}, "connection", "list", "-n", "a", "-o", "wide", "--server", serve(t, &stub{linkIDBytes: size}))
-	if got.code != exit.Done || len(got.stdout) < size {
-		t.Errorf("exit code %d, %d bytes: %.200s", got.code, len(got.stdout), got.stderr)
+	if got.Code != exit.Done || len(got.Stdout) < size {
+		t.Errorf("exit code %d, %d bytes: %.200s", got.Code, len(got.Stdout), got.Stderr)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -50,14 +51,14 @@ func completeWith(fetch candidateFunc) cobra.CompletionFunc {
 	}
 }
 
-func nodeNames(c *Client) candidateFunc {
+func nodeNames(c *client.Client) candidateFunc {
 	return func(command *cobra.Command, _ string) []string {
 		nodes, _ := fetchNodes(c, command, "list nodes")
 		return xslices.Map(nodes, (*controlplanepb.NodeEntry).GetId)
 	}
 }
 
-func groupNames(c *Client) candidateFunc {
+func groupNames(c *client.Client) candidateFunc {
 	return func(command *cobra.Command, _ string) []string {
 		groups, _ := fetchGroups(c, command, "list groups", domainNoun())
 		return xslices.Map(groups, (*controlplanepb.DomainEntry).GetDomainName)
@@ -65,7 +66,7 @@ func groupNames(c *Client) candidateFunc {
 }
 
 // serviceNames returns the announced names without their instance ids, for shell completion.
-func serviceNames(c *Client) candidateFunc {
+func serviceNames(c *client.Client) candidateFunc {
 	return func(command *cobra.Command, prefix string) []string {
 		names, _ := fetchNames(c, command, &slimcppb.ListNamesRequest{Prefix: prefix, Limit: maxCompletions})
 		return xslices.Map(names, func(name *slimcppb.NameInfo) string {
@@ -74,14 +75,14 @@ func serviceNames(c *Client) candidateFunc {
 	}
 }
 
-func segmentNames(c *Client) candidateFunc {
+func segmentNames(c *client.Client) candidateFunc {
 	return func(command *cobra.Command, _ string) []string {
 		segments, _ := fetchSegments(c, command)
 		return xslices.Map(segments, (*controlplanepb.SegmentEntry).GetName)
 	}
 }
 
-func replicaNames(c *Client) candidateFunc {
+func replicaNames(c *client.Client) candidateFunc {
 	return func(command *cobra.Command, _ string) []string {
 		answer, _ := clusterStatus(c, command, "cluster status")
 		return xslices.Map(answer.GetReplicas(), (*slimcppb.ReplicaStatus).GetName)
@@ -89,6 +90,6 @@ func replicaNames(c *Client) candidateFunc {
 }
 
 func contextNames(_ *cobra.Command, _ string) []string {
-	file, _ := readContexts()
-	return file.names()
+	file, _ := client.ReadContexts()
+	return file.Names()
 }

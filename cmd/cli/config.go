@@ -43,19 +43,22 @@ func replicaConfigCommand(printer *output.Printer) *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "config", Short: `Write the files of a cluster ("config generate"), and check them`}, check, explain, generateCommand())
 }
 
+// configFileFlag names the configuration file of a replica or a sidecar.
+const configFileFlag = "config"
+
 // addFileArgument lets a command take a configuration file as its argument, by --config, or by -f as kubectl does.
 func addFileArgument(command *cobra.Command, file *string) {
-	command.Flags().StringVarP(file, configFlag, "c", "", "the configuration `file`, in place of FILE; - is standard input")
+	command.Flags().StringVarP(file, configFileFlag, "c", "", "the configuration `file`, in place of FILE; - is standard input")
 	command.Flags().StringVarP(file, "file", "f", "", "the same as --config `file`")
 	command.ValidArgsFunction = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)
 	command.Args = func(command *cobra.Command, args []string) error {
-		switch byFlag := command.Flags().Changed(configFlag) || command.Flags().Changed("file"); {
-		case byFlag && len(args) > 0, command.Flags().Changed(configFlag) && command.Flags().Changed("file"):
-			return fmt.Errorf("FILE and --%s exclude each other, and so does --file", configFlag)
+		switch byFlag := command.Flags().Changed(configFileFlag) || command.Flags().Changed("file"); {
+		case byFlag && len(args) > 0, command.Flags().Changed(configFileFlag) && command.Flags().Changed("file"):
+			return fmt.Errorf("FILE and --%s exclude each other, and so does --file", configFileFlag)
 		case byFlag:
 			return nil
 		case len(args) == 0 || args[0] == "":
-			return fmt.Errorf("FILE is missing: %s FILE, or --%s FILE", command.CommandPath(), configFlag)
+			return fmt.Errorf("FILE is missing: %s FILE, or --%s FILE", command.CommandPath(), configFileFlag)
 		}
 		*file = args[0]
 		return cmdline.NamedArgs("FILE")(command, args)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 func TestConfigCheck(t *testing.T) {
@@ -29,11 +30,11 @@ func TestConfigCheck(t *testing.T) {
 		{"a: [", "", exit.Failed, []string{"not YAML"}},
 		{"a: ${file:none}", "", exit.Failed, []string{"1 error(s)"}},
 	} {
-		writeFile(t, "x.yaml", c.file)
+		clitest.WriteFile(t, "x.yaml", c.file)
 		got := runLine(t, "", "config check x.yaml "+c.flags, c.code)
-		wantParts(t, got.stdout+got.stderr, c.want...)
+		clitest.WantParts(t, got.Stdout+got.Stderr, c.want...)
 	}
-	wantParts(t, runLine(t, "", "config check none.yaml", exit.Failed).stdout, "no such file")
+	clitest.WantParts(t, runLine(t, "", "config check none.yaml", exit.Failed).Stdout, "no such file")
 }
 
 func TestConfigExplain(t *testing.T) {
@@ -44,7 +45,7 @@ func TestConfigExplain(t *testing.T) {
 		"southbound[1].tls.source.cert": "socket_path: PATH} (docs/security.md#spire)",
 		"northbound.http2_only":         "no effect",
 	} {
-		wantParts(t, runLine(t, "", "config explain "+key, exit.Done).stdout, want)
+		clitest.WantParts(t, runLine(t, "", "config explain "+key, exit.Done).Stdout, want)
 	}
 	for key, want := range map[string]string{
 		"sessions.failover_grase": "did you mean sessions.failover_grace?",
@@ -52,6 +53,6 @@ func TestConfigExplain(t *testing.T) {
 		"logging.level":           "write tracing.log_level",
 		"southbound.roles":        "unknown key",
 	} {
-		checkErrorLine(t, runLine(t, "", "config explain "+key, exit.Failed).stderr, want)
+		checkErrorLine(t, runLine(t, "", "config explain "+key, exit.Failed).Stderr, want)
 	}
 }

@@ -5,13 +5,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-func connectionCommand(c *Client, printer *output.Printer) *cobra.Command {
+func connectionCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	l := newLister(c, printer)
 	list := connectionListCommand(l)
 	l.addSortFlag(list, connectionListing())
@@ -44,7 +45,7 @@ func connectionListing() output.Listing {
 }
 
 func listConnections(l *lister, command *cobra.Command, nodeID string) error {
-	answer, err := l.client.Fetch(command, "list connections of "+nodeID, &controlplanepb.Node{Id: nodeID}, API.ListConnections)
+	answer, err := l.client.Fetch(command, "list connections of "+nodeID, &controlplanepb.Node{Id: nodeID}, client.API.ListConnections)
 	if err != nil {
 		return err
 	}

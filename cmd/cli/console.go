@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/consoleproxy"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
@@ -26,11 +27,11 @@ type consoleOptions struct {
 	noBrowser      bool
 }
 
-func consoleCommand(c *Client) *cobra.Command {
+func consoleCommand(c *client.Client) *cobra.Command {
 	var options consoleOptions
 	command := verbCommand("console", "Open the web console in a browser, with the credentials of the context",
 		func(command *cobra.Command, _ []string) error { return serveConsole(c, command, options) })
-	command.Annotations = map[string]string{needsPortAnnotation: ""}
+	command.Annotations = map[string]string{client.NeedsPortAnnotation: ""}
 	command.Long = "Serve the web console on 127.0.0.1 until Ctrl-C, and open it in a browser (environment BROWSER). " +
 		"The command asks the replicas' admin listeners with the credentials of the context, so the browser needs no certificate. " +
 		"If a replica fails, it asks the next. It passes on only the console's pages, and only to a browser that has the printed address. " +
@@ -43,7 +44,7 @@ func consoleCommand(c *Client) *cobra.Command {
 	return command
 }
 
-func serveConsole(c *Client, command *cobra.Command, options consoleOptions) error {
+func serveConsole(c *client.Client, command *cobra.Command, options consoleOptions) error {
 	replicas := consoleproxy.NewReplicas(func() ([]dial.Endpoint, error) { return adminEndpoints(c, command, options.adminAddresses) })
 	ctx, cancel := c.FileReadContext(command)
 	defer cancel()
@@ -53,7 +54,7 @@ func serveConsole(c *Client, command *cobra.Command, options consoleOptions) err
 	}
 	if err != nil {
 		if servers, _ := c.Endpoints(command); len(servers) > 0 { // If there are no servers, err already explains why.
-			err = fmt.Errorf("%w%s", err, servers[0].expiredCertificateNote())
+			err = fmt.Errorf("%w%s", err, servers[0].ExpiredCertificateNote())
 		}
 		return fmt.Errorf("open the console: %w", err)
 	}
@@ -75,7 +76,7 @@ func serveConsole(c *Client, command *cobra.Command, options consoleOptions) err
 
 // adminEndpoints parses a comma-separated list of admin listeners, and returns them with the
 // credentials of the command's servers.
-func adminEndpoints(c *Client, command *cobra.Command, list string) ([]dial.Endpoint, error) {
+func adminEndpoints(c *client.Client, command *cobra.Command, list string) ([]dial.Endpoint, error) {
 	servers, err := c.Endpoints(command)
 	if err != nil {
 		return nil, err
@@ -84,7 +85,7 @@ func adminEndpoints(c *Client, command *cobra.Command, list string) ([]dial.Endp
 		list = strings.TrimSuffix(c.DevConsoleURL(), "/console/")
 	}
 	var all []dial.Endpoint
-	for _, text := range splitServers(list) {
+	for _, text := range client.SplitServers(list) {
 		for _, server := range servers {
 			admin, err := adminEndpoint(server.Endpoint, text)
 			if err != nil {

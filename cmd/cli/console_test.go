@@ -7,7 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 func TestAdminListenersOfTheConsole(t *testing.T) {
@@ -25,10 +27,10 @@ func TestAdminListenersOfTheConsole(t *testing.T) {
 		{"cp-1:50051", "cp-1", "wrong usage"},
 		{"cp-1:50051", ":0", "wrong usage"},
 	} {
-		caller, command := NewClient(slimCPProgram, DefaultServer), &cobra.Command{}
+		caller, command := client.New(client.SlimCP, client.DefaultServer), &cobra.Command{}
 		command.SetContext(t.Context())
 		caller.AddFlags(command.Flags())
-		if err := command.Flags().Set(serverFlag, c.servers); err != nil {
+		if err := command.Flags().Set(client.ServerFlag, c.servers); err != nil {
 			t.Fatal(err)
 		}
 		endpoints, err := adminEndpoints(caller, command, c.admin)
@@ -54,9 +56,9 @@ func TestConsoleWithoutAReplicaFails(t *testing.T) {
 	if err := closed.Close(); err != nil {
 		t.Fatal(err)
 	}
-	got := runLine(t, DefaultServer, fmt.Sprintf("console --server %s --admin %[1]s", closed.Addr()), exit.Failed)
-	wantParts(t, got.stderr, "no replica serves the console", closed.Addr().String(), "refused")
-	if got.stdout != "" {
-		t.Errorf("it prints %s", got.stdout)
+	got := runLine(t, client.DefaultServer, fmt.Sprintf("console --server %s --admin %[1]s", closed.Addr()), exit.Failed)
+	clitest.WantParts(t, got.Stderr, "no replica serves the console", closed.Addr().String(), "refused")
+	if got.Stdout != "" {
+		t.Errorf("it prints %s", got.Stdout)
 	}
 }

@@ -6,16 +6,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 func TestContextsChooseServerAndCredentials(t *testing.T) {
 	isolate(t)
 	prod, test, other := &stub{}, &stub{}, &stub{}
 	addresses := strings.NewReplacer("PROD", serve(t, prod), "TEST", serve(t, test), "OTHER", serve(t, other))
-	do := func(line string) outcome {
+	do := func(line string) clitest.Outcome {
 		return runLine(t, addresses.Replace("OTHER"), addresses.Replace(line), exit.Done)
 	}
 	asks := func(flags string, want *stub, authorization string) {
@@ -26,7 +28,7 @@ func TestContextsChooseServerAndCredentials(t *testing.T) {
 		}
 	}
 	alice := dial.BasicAuthHeader("alice", "s3cret")
-	writeFile(t, "token", "t0ken")
+	clitest.WriteFile(t, "token", "t0ken")
 	do("context add prod --server 127.0.0.1:1,PROD --token-file token")
 	do("context add test --server TEST -b alice:s3cret")
 	t.Chdir(t.TempDir()) // the token is still found
@@ -40,18 +42,18 @@ func TestContextsChooseServerAndCredentials(t *testing.T) {
 	asks("--context test", test, alice)
 
 	t.Setenv("SLIM_CP_SERVER", addresses.Replace("OTHER"))
-	wantParts(t, do("context use test").stderr, "Warning: SLIM_CP_SERVER is set")
+	clitest.WantParts(t, do("context use test").Stderr, "Warning: SLIM_CP_SERVER is set")
 	asks("", other, "")
 	asks("--context prod", prod, "Bearer t0ken")
 	t.Setenv("SLIM_CP_SERVER", "")
 	asks("", test, alice)
 
 	for _, format := range output.Formats() {
-		if list := do("context list -o " + format).stdout; strings.Contains(list, "s3cret") || !strings.Contains(list, "prod") {
+		if list := do("context list -o " + format).Stdout; strings.Contains(list, "s3cret") || !strings.Contains(list, "prod") {
 			t.Errorf("-o %s:\n%s", format, list)
 		}
 	}
-	wantParts(t, do("context list").stdout, "test  *")
+	clitest.WantParts(t, do("context list").Stdout, "test  *")
 	do("context remove test")
 	asks("", other, "")
 	t.Setenv("SLIM_CP_CONTEXT", "prod")
@@ -62,18 +64,18 @@ func TestContextsChooseServerAndCredentials(t *testing.T) {
 func TestContextsKeepTLS(t *testing.T) {
 	isolate(t)
 	address := serve(t, &stub{})
-	certificate, key := newAuthority(t).issue(t, "alice")
+	certificate, key := clitest.NewAuthority(t).Issue(t, "alice")
 	for _, tls := range []string{"--tls.insecure_skip_verify", "--tls.ca_file " + certificate, "--tls.cert_file " + certificate + " --tls.key_file " + key} {
 		runLine(t, "", "context add prod --server "+address+" "+tls, exit.Done)
 		for _, line := range []string{"node list", "node list --tls.insecure_skip_verify=false"} {
-			wantParts(t, runLine(t, "", line, exit.Failed).stderr, "handshake")
+			clitest.WantParts(t, runLine(t, "", line, exit.Failed).Stderr, "handshake")
 		}
 	}
 }
 
 func TestContextsFile(t *testing.T) {
 	path := filepath.Join(isolate(t), "new", "contexts.yaml")
-	t.Setenv(contextsVariable, path)
+	t.Setenv(client.ContextsVariable, path)
 	runLine(t, "", "context add a --server a:1", exit.Done)
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("others can read the file: %v, %v", info, err)
@@ -82,11 +84,11 @@ func TestContextsFile(t *testing.T) {
 		runLine(t, "", "context add "+arguments, exit.Usage)
 	}
 	for _, line := range []string{"context use b", "context remove b", "node list --context b"} {
-		checkErrorLine(t, runLine(t, "", line, exit.Failed).stderr, `context "b" is not known`)
+		checkErrorLine(t, runLine(t, "", line, exit.Failed).Stderr, `context "b" is not known`)
 	}
-	writeFile(t, path, "current_context: a\ncontexts: {a: {server: 'a:1', tsl: {}}}")
+	clitest.WriteFile(t, path, "current_context: a\ncontexts: {a: {server: 'a:1', tsl: {}}}")
 	for _, line := range []string{"node list", "context add b --server b:1"} {
-		checkErrorLine(t, runLine(t, "", line, exit.Failed).stderr, path, "tsl")
+		checkErrorLine(t, runLine(t, "", line, exit.Failed).Stderr, path, "tsl")
 	}
 	runLine(t, "", "node list --server "+serve(t, &stub{}), exit.Done)
 }
@@ -94,9 +96,9 @@ func TestContextsFile(t *testing.T) {
 func TestPathsInAContextBeginAtItsFile(t *testing.T) {
 	folder, s := isolate(t), &stub{}
 	path := filepath.Join(folder, "contexts.yaml")
-	t.Setenv(contextsVariable, path)
-	writeFile(t, path, "contexts: {a: {server: '"+serve(t, s)+"', token_file: token}}")
-	writeFile(t, filepath.Join(folder, "token"), "t0ken")
+	t.Setenv(client.ContextsVariable, path)
+	clitest.WriteFile(t, path, "contexts: {a: {server: '"+serve(t, s)+"', token_file: token}}")
+	clitest.WriteFile(t, filepath.Join(folder, "token"), "t0ken")
 	if runLine(t, "", "node list --context a", exit.Done); s.calls() != 1 || s.lastAuthorization() != "Bearer t0ken" {
 		t.Error("the token was not sent")
 	}
@@ -108,6 +110,6 @@ func TestContextCommandsSayWhetherTheyHaveChangedAnything(t *testing.T) {
 		{"add a --server a:1", "true"}, {"add a --server a:1", "false"}, {"add a --server a:2", "true"}, {"use a", "false"},
 		{"add b --server b:1", "true"}, {"use b", "true"}, {"remove a", "true"},
 	} {
-		wantParts(t, run(t, Options{}, strings.Fields("context "+step[0]+" -o json")...).stdout, `"changed": `+step[1])
+		clitest.WantParts(t, run(t, Options{}, strings.Fields("context "+step[0]+" -o json")...).Stdout, `"changed": `+step[1])
 	}
 }

@@ -70,7 +70,7 @@ func TestListsCountAsStatusDoes(t *testing.T) {
 				arguments = append([]string{"controller"}, arguments...)
 			}
 			got := run(t, options, arguments...)
-			if heading, _, _ := strings.Cut(got.stdout, "\n"); heading != want[i] {
+			if heading, _, _ := strings.Cut(got.Stdout, "\n"); heading != want[i] {
 				t.Errorf("%v begins with %q, want %q", arguments[:2], heading, want[i])
 			}
 		}
@@ -81,7 +81,7 @@ func TestListsCountAsStatusDoes(t *testing.T) {
 func TestTablesHaveNoGaps(t *testing.T) {
 	isolate(t)
 	got := run(t, Options{}, "link", "list", "--all", "--server", serve(t, &announced{}))
-	lines := strings.Split(strings.TrimSpace(got.stdout), "\n")
+	lines := strings.Split(strings.TrimSpace(got.Stdout), "\n")
 	for _, row := range lines[4:] {
 		if cells := strings.Fields(row); len(cells) != 4 {
 			t.Errorf("row %q has %d values", row, len(cells))

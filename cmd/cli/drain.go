@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
@@ -22,12 +23,12 @@ const drainWait = 10 * time.Minute
 
 // nodeDrain is "node drain".
 type nodeDrain struct {
-	client  *Client
+	client  *client.Client
 	printer *output.Printer
 	detach  bool
 }
 
-func drainCommand(c *Client, printer *output.Printer) *cobra.Command {
+func drainCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	d := &nodeDrain{client: c, printer: printer}
 	const short = "Move a node's links to its peers, or a hub's routes to another hub, so that it can be stopped"
 	command := nodeIDCommand(c, "drain", short, d.run)
@@ -36,7 +37,7 @@ func drainCommand(c *Client, printer *output.Printer) *cobra.Command {
 		"A hub whose nodes are all drained keeps its links, and routes lead around it wherever they can. " +
 		"The node stays drained until \"node undrain\", also if the node or the cluster restarts.\n\n" +
 		"The command returns when no link is left, or when the neighbours of a hub have their new routes. " +
-		"It says why if a link must stay, or if a stop would separate groups or lose a service. --" + timeoutFlag + " limits the wait (10m if it is not given); " +
+		"It says why if a link must stay, or if a stop would separate groups or lose a service. --" + client.TimeoutFlag + " limits the wait (10m if it is not given); " +
 		"neither its end nor Ctrl-C stops the drain.\n\n" +
 		"Exit codes: 0 the node can stop, 1 failed or no answer, 2 usage, 3 the outcome is not known, 4 it is still needed."
 	command.Flags().BoolVar(&d.detach, "detach", false, "return at once, without waiting for the links")
@@ -44,7 +45,7 @@ func drainCommand(c *Client, printer *output.Printer) *cobra.Command {
 }
 
 func (d *nodeDrain) run(command *cobra.Command, id string) error {
-	answer, err := d.client.Submit(command, "drain node", &slimcppb.DrainNodeRequest{NodeId: id}, API.DrainNode)
+	answer, err := d.client.Submit(command, "drain node", &slimcppb.DrainNodeRequest{NodeId: id}, client.API.DrainNode)
 	switch {
 	case err != nil:
 		return err
@@ -65,7 +66,7 @@ func (d *nodeDrain) await(command *cobra.Command, id string) (info *slimcppb.Nod
 	defer output.ShowProgress(command, func() string {
 		return fmt.Sprintf("Draining: %d of %d links moved", most.Load()-min(left.Load(), most.Load()), most.Load())
 	})()
-	info, _, err = d.client.Poll(command, drainWait, "wait for the drain", func(ctx context.Context, api API) (*slimcppb.NodeInfo, error) {
+	info, _, err = d.client.Poll(command, drainWait, "wait for the drain", func(ctx context.Context, api client.API) (*slimcppb.NodeInfo, error) {
 		info, err := api.GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
 		if err == nil {
 			left.Store(info.GetDrain().GetMoving())
@@ -128,9 +129,9 @@ func remainingNamesNote(info *slimcppb.NodeInfo) []string {
 	return []string{"its applications still announce " + output.CountText(int(info.GetNameCount()), "name") + ", which go when it stops; until then they also get new sessions"}
 }
 
-func undrainCommand(c *Client, printer *output.Printer) *cobra.Command {
+func undrainCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return nodeIDCommand(c, "undrain", "Let a node that is drained or held down get new links and routes again; no link moves back", func(command *cobra.Command, id string) error {
-		answer, err := c.Submit(command, "undrain node", &slimcppb.UndrainNodeRequest{NodeId: id}, API.UndrainNode)
+		answer, err := c.Submit(command, "undrain node", &slimcppb.UndrainNodeRequest{NodeId: id}, client.API.UndrainNode)
 		if err != nil {
 			return err
 		}
@@ -142,13 +143,13 @@ func undrainCommand(c *Client, printer *output.Printer) *cobra.Command {
 	})
 }
 
-func forgetNodeCommand(c *Client, printer *output.Printer) *cobra.Command {
+func forgetNodeCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return nodeIDCommand(c, "forget", "Drop the record of a node that will not return", func(command *cobra.Command, id string) error {
-		return submitAndPrint(c, printer, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, API.ForgetNode, "Node "+id+" forgotten", id)
+		return submitAndPrint(c, printer, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, client.API.ForgetNode, "Node "+id+" forgotten", id)
 	})
 }
 
-func forgetGroupCommand(c *Client, printer *output.Printer) *cobra.Command {
+func forgetGroupCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "forget NAME",
 		Short: "Drop the records of a group that will not return",
@@ -156,7 +157,7 @@ func forgetGroupCommand(c *Client, printer *output.Printer) *cobra.Command {
 			"No node of it may be connected. Its secret stays; \"group remove\" drops that.",
 		Args: cmdline.NamedArgs("NAME"), ValidArgsFunction: completeArgs(groupNames(c)),
 		RunE: func(command *cobra.Command, args []string) error {
-			answer, err := c.Submit(command, "forget group", &slimcppb.ForgetGroupRequest{Group: args[0]}, API.ForgetGroup)
+			answer, err := c.Submit(command, "forget group", &slimcppb.ForgetGroupRequest{Group: args[0]}, client.API.ForgetGroup)
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
@@ -25,7 +26,7 @@ func eventStates() []string {
 	return strings.Fields("CONNECTED SILENT DISCONNECTED DEPARTED LEAVING REMOVED PENDING CONNECTING APPLIED FAILED DELETED ANNOUNCED REFUSED HELD_BACK MEMBER DEMOTED ELECTED CHANGED MOVED")
 }
 
-func eventsCommand(c *Client, printer *output.Printer) *cobra.Command {
+func eventsCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	l, request := newLister(c, printer), &slimcppb.ListEventsRequest{}
 	var since string
 	var kinds []string
@@ -60,7 +61,7 @@ func eventsCommand(c *Client, printer *output.Printer) *cobra.Command {
 	cmdline.CompleteFlag(command, "node", completeWith(nodeNames(c)))
 	cmdline.CompleteFlag(command, "name", completeWith(serviceNames(c)))
 	l.addSortFlag(command, eventListing())
-	addStaleFlag(command)
+	client.AddStaleFlag(command)
 	return command
 }
 
@@ -106,7 +107,7 @@ func eventRow(printer *output.Printer, event *slimcppb.Event) []string {
 }
 
 func listEvents(l *lister, command *cobra.Command, request *slimcppb.ListEventsRequest) error {
-	answer, err := l.client.Fetch(command, "list events", request, API.ListEvents)
+	answer, err := l.client.Fetch(command, "list events", request, client.API.ListEvents)
 	if err != nil {
 		return err
 	}

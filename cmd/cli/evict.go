@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
@@ -28,7 +29,7 @@ func (d *duration) Set(text string) error {
 
 // evictionCommands builds the subcommands "evict" and "allow" for nodes or for groups. title is "Node"
 // or "Group".
-func evictionCommands(c *Client, printer *output.Printer, title, argument string, known candidateFunc) []*cobra.Command {
+func evictionCommands(c *client.Client, printer *output.Printer, title, argument string, known candidateFunc) []*cobra.Command {
 	word, force := strings.ToLower(title), false
 	whom := func(name string) (group, id string) {
 		if word == "group" {
@@ -38,7 +39,7 @@ func evictionCommands(c *Client, printer *output.Printer, title, argument string
 	}
 	evict := verbCommand("evict "+argument, "Take a "+word+"'s links, routes and names away, and keep it out", func(command *cobra.Command, args []string) error {
 		group, id := whom(args[0])
-		return submitAndPrint(c, printer, command, "evict "+word, &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}, API.Evict, title+" "+args[0]+" evicted", args[0])
+		return submitAndPrint(c, printer, command, "evict "+word, &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}, client.API.Evict, title+" "+args[0]+" evicted", args[0])
 	}, known)
 	evict.Flags().BoolVar(&force, "force", false, "also if the cluster does not know the "+word+", or a restart would forget the eviction")
 	evicted := func(command *cobra.Command, _ string) []string {
@@ -47,7 +48,7 @@ func evictionCommands(c *Client, printer *output.Printer, title, argument string
 	}
 	allow := verbCommand("allow "+argument, "Let an evicted "+word+" register again", func(command *cobra.Command, args []string) error {
 		group, id := whom(args[0])
-		return submitAndPrint(c, printer, command, "allow "+word, &slimcppb.AllowRequest{Group: group, NodeId: id}, API.Allow, title+" "+args[0]+" allowed", args[0])
+		return submitAndPrint(c, printer, command, "allow "+word, &slimcppb.AllowRequest{Group: group, NodeId: id}, client.API.Allow, title+" "+args[0]+" allowed", args[0])
 	}, evicted)
 	return []*cobra.Command{evict, allow}
 }
@@ -56,11 +57,11 @@ func evicteeName(eviction *slimcppb.Eviction) string {
 	return cmp.Or(eviction.GetNodeId(), eviction.GetGroup())
 }
 
-func fetchEvictions(c *Client, command *cobra.Command) ([]*slimcppb.Eviction, error) {
-	return c.FetchAll(command, "list evictions", &slimcppb.ListEvictionsRequest{}, API.ListEvictions)
+func fetchEvictions(c *client.Client, command *cobra.Command) ([]*slimcppb.Eviction, error) {
+	return c.FetchAll(command, "list evictions", &slimcppb.ListEvictionsRequest{}, client.API.ListEvictions)
 }
 
-func evictionCommand(c *Client, printer *output.Printer) *cobra.Command {
+func evictionCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	l := newLister(c, printer)
 	list := l.stateCommand("List the nodes and groups that are kept out", func(command *cobra.Command) error {
 		evictions, err := fetchEvictions(c, command)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
@@ -35,7 +36,7 @@ func Execute(ctx context.Context, root *cobra.Command) int {
 		// occur before the command runs.
 		err = exit.WithCode(exit.Usage, err)
 	}
-	err = withStaleHint(command, err)
+	err = client.WithStaleHint(command, err)
 	if warned := interface{ Warnings() []string }(nil); errors.As(err, &warned) { // An error may carry warnings in addition to its cause.
 		output.Warn(root, warned.Warnings()...)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	issuer "github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -47,7 +48,7 @@ func TestStatusWarnsOfTheCallersCertificates(t *testing.T) {
 	server, flagsFor := askingForCertificates(t)
 	for _, line := range []string{"status --wait", "status -o json", "cluster status --wait", "cluster status -o json"} {
 		for left, warns := range map[time.Duration]bool{31 * day: false, 29 * day: true} {
-			if got := runLine(t, server, line+flagsFor(left), exit.Done).stdout; strings.Contains(got, "your client certificate") != warns {
+			if got := runLine(t, server, line+flagsFor(left), exit.Done).Stdout; strings.Contains(got, "your client certificate") != warns {
 				t.Errorf("%s, %v before the end:\n%s", line, left, got)
 			}
 		}
@@ -61,7 +62,7 @@ func TestCallerIsToldWhyItsCertificateIsRefused(t *testing.T) {
 	for left, want := range map[time.Duration]string{-time.Hour: `your client certificate "CN=ada" expired on `, 9000 * time.Hour: "not valid before"} {
 		flags := flagsFor(left)
 		for range 10 {
-			wantParts(t, runLine(t, server, "node list"+flags, exit.Failed).stderr, want)
+			clitest.WantParts(t, runLine(t, server, "node list"+flags, exit.Failed).Stderr, want)
 		}
 	}
 }
@@ -74,13 +75,13 @@ func TestEndedCertificateIsNamedWhileNoReplicaAnswers(t *testing.T) {
 	defer silent.Close()
 	for _, servers := range []string{closed, closed + "," + closed + "," + closed, silent.Addr().String()} {
 		for left, times := range map[time.Duration]int{-time.Hour: 1, time.Hour: 0} {
-			got := runLine(t, servers, "status --timeout 200ms"+flagsFor(left), exit.Failed).stderr
+			got := runLine(t, servers, "status --timeout 200ms"+flagsFor(left), exit.Failed).Stderr
 			if strings.Count(got, `your client certificate "CN=ada" expired on `) != times {
 				t.Errorf("%v before the end: %s", left, got)
 			}
 		}
 	}
-	wantParts(t, runLine(t, closed, "console --admin "+closed+flagsFor(-time.Hour), exit.Failed).stderr, `"CN=ada" expired on `)
+	clitest.WantParts(t, runLine(t, closed, "console --admin "+closed+flagsFor(-time.Hour), exit.Failed).Stderr, `"CN=ada" expired on `)
 }
 
 // convergedServer is a clusterServer whose fleet is as the test says.
@@ -111,7 +112,7 @@ func TestStatusShowsTheNotesOfAllReplicas(t *testing.T) {
 		"a summary": {Converged: true, Causes: own, Summary: &slimcppb.Summary{MessagesAtRisk: true, Causes: own}},
 	} {
 		s.fleet = fleet
-		got := runLine(t, server, "status --strict=false", exit.Done).stdout
+		got := runLine(t, server, "status --strict=false", exit.Done).Stdout
 		if strings.Count(got, "warning: cp-1: its own note") != 1 || strings.Count(got, "warning: cp-3: a restart would fail") != 1 {
 			t.Errorf("an answer with %s gives:\n%s", name, got)
 		}
@@ -123,8 +124,8 @@ func TestWaitingReplicaIsNotToldToInit(t *testing.T) {
 	server := serve(t, &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) {
 		return &slimcppb.ClusterStatusResponse{ReplicaId: "cp-1-1", Waiting: new("cp-3:50053 does not answer"), Notes: []string{"a note"}}, nil
 	}})
-	got := runLine(t, server, "cluster status", exit.Done).stdout
-	if wantParts(t, got, "cp-3:50053 does not answer", "a note"); strings.Contains(got, "init") {
+	got := runLine(t, server, "cluster status", exit.Done).Stdout
+	if clitest.WantParts(t, got, "cp-3:50053 does not answer", "a note"); strings.Contains(got, "init") {
 		t.Error(got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
@@ -13,16 +14,16 @@ import (
 
 // explainer has what "explain link" and "explain route" share.
 type explainer struct {
-	client  *Client
+	client  *client.Client
 	printer *output.Printer
 	verbose verboseFlag
 }
 
-func explainCommand(c *Client, printer *output.Printer) *cobra.Command {
+func explainCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	e := &explainer{client: c, printer: printer}
 	link := verbCommand("link GROUP_A GROUP_B", "Say why two groups are linked, or what is in the way", func(command *cobra.Command, args []string) error {
 		subject := "Link " + pairText(args[0], args[1])
-		return e.run(command, subject, &slimcppb.ExplainLinkRequest{GroupA: args[0], GroupB: args[1]}, API.ExplainLink)
+		return e.run(command, subject, &slimcppb.ExplainLinkRequest{GroupA: args[0], GroupB: args[1]}, client.API.ExplainLink)
 	}, groupNames(c), groupNames(c))
 	var caller string
 	route := &cobra.Command{
@@ -38,14 +39,14 @@ func explainCommand(c *Client, printer *output.Printer) *cobra.Command {
 			if strings.Contains(args[1], "/") {
 				subject = "Route to " + args[0] + " from node " + args[1]
 			}
-			return e.run(command, subject, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1], Caller: caller}, API.ExplainRoute)
+			return e.run(command, subject, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1], Caller: caller}, client.API.ExplainRoute)
 		},
 	}
 	route.Flags().StringVar(&caller, "caller", "", "the `name` of the application in GROUP that calls; the return path to it is checked too")
 	cmdline.CompleteFlag(route, "caller", completeWith(serviceNames(c)))
 	route.ValidArgsFunction = completeArgs(serviceNames(c), groupNames(c))
 	for _, command := range []*cobra.Command{link, route} {
-		addStaleFlag(command)
+		client.AddStaleFlag(command)
 		e.verbose.define(command, "also list history, other possible causes and each step of a path that fails")
 	}
 	return nounCommand(&cobra.Command{
@@ -55,7 +56,7 @@ func explainCommand(c *Client, printer *output.Printer) *cobra.Command {
 }
 
 func (e *explainer) run[Request any](
-	command *cobra.Command, subject string, request *Request, call unaryMethod[Request, slimcppb.Explanation],
+	command *cobra.Command, subject string, request *Request, call client.UnaryMethod[Request, slimcppb.Explanation],
 ) error {
 	answer, err := e.client.Fetch(command, "explain", request, call)
 	if err != nil {

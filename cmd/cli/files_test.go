@@ -19,17 +19,11 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/tap"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	testca "github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
-
-func wantOutcome(t *testing.T, got outcome, code int, parts ...string) {
-	t.Helper()
-	if got.code != code {
-		t.Errorf("exit code %d, want %d:\n%s%s", got.code, code, got.stdout, got.stderr)
-	}
-	wantParts(t, got.stdout+got.stderr, parts...)
-}
 
 func TestEveryFileArgumentMayBeStandardInput(t *testing.T) {
 	isolate(t)
@@ -42,13 +36,13 @@ func TestEveryFileArgumentMayBeStandardInput(t *testing.T) {
 		"snapshot restore -" + server:       string(savedState(t)),
 		"node list --token-file -" + server: "token",
 	} {
-		wantOutcome(t, runWith(t, given, Options{}, strings.Fields(line)...), exit.Done)
+		clitest.WantOutcome(t, runWith(t, given, Options{}, strings.Fields(line)...), exit.Done)
 	}
 	if string(s.snapshot) != string(savedState(t)) {
 		t.Error("the snapshot did not arrive")
 	}
-	wantOutcome(t, runWith(t, "token", Options{}, strings.Fields("group add a --secret-file - --token-file -"+server)...), exit.Failed, "cannot be a token too")
-	wantOutcome(t, run(t, Options{}, strings.Fields("context add a --token-file -"+server)...), exit.Usage, "standard input")
+	clitest.WantOutcome(t, runWith(t, "token", Options{}, strings.Fields("group add a --secret-file - --token-file -"+server)...), exit.Failed, "cannot be a token too")
+	clitest.WantOutcome(t, run(t, Options{}, strings.Fields("context add a --token-file -"+server)...), exit.Usage, "standard input")
 }
 
 func TestWaitForAPipeEndsAtTheTimeout(t *testing.T) {
@@ -59,8 +53,8 @@ func TestWaitForAPipeEndsAtTheTimeout(t *testing.T) {
 		if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		wantOutcome(t, run(t, Options{}, strings.Fields(line+" "+pipe+" --timeout 10ms --server "+server)...), exit.Failed, pipe, "has not closed it")
-		writeFile(t, pipe, "") // This ends the reader that was left behind.
+		clitest.WantOutcome(t, run(t, Options{}, strings.Fields(line+" "+pipe+" --timeout 10ms --server "+server)...), exit.Failed, pipe, "has not closed it")
+		clitest.WriteFile(t, pipe, "") // This ends the reader that was left behind.
 	}
 }
 
@@ -68,40 +62,40 @@ func TestClientFilesAsPeopleSaveThem(t *testing.T) {
 	isolate(t)
 	s := &stub{}
 	server := serve(t, s)
-	writeFile(t, "token", "\xff\xfet\x00o\x00k\x00\r\x00\n\x00")
+	clitest.WriteFile(t, "token", "\xff\xfet\x00o\x00k\x00\r\x00\n\x00")
 	runLine(t, server, "node list --token-file token", exit.Done)
 	if got := s.lastAuthorization(); got != "Bearer tok" {
 		t.Errorf("%q", got)
 	}
-	writeFile(t, "secret", "\ufeffplain\r\n")
+	clitest.WriteFile(t, "secret", "\ufeffplain\r\n")
 	runLine(t, server, "group add a --secret-file secret", exit.Done)
 	if got := s.lastRequest().(interface{ GetSecret() string }).GetSecret(); got != "plain" {
 		t.Errorf("%q", got)
 	}
-	writeFile(t, "secret", "plain \n")
-	wantParts(t, runLine(t, server, "group add a --secret-file secret", exit.Done).stderr, "white space")
-	writeFile(t, "token", "\n")
-	wantParts(t, runLine(t, server, "node list --token-file token", exit.Done).stderr, "token is empty")
-	writeFile(t, "token", "“tok”")
-	wantParts(t, runLine(t, server, "node list --token-file token", exit.Failed).stderr, "U+201C")
+	clitest.WriteFile(t, "secret", "plain \n")
+	clitest.WantParts(t, runLine(t, server, "group add a --secret-file secret", exit.Done).Stderr, "white space")
+	clitest.WriteFile(t, "token", "\n")
+	clitest.WantParts(t, runLine(t, server, "node list --token-file token", exit.Done).Stderr, "token is empty")
+	clitest.WriteFile(t, "token", "“tok”")
+	clitest.WantParts(t, runLine(t, server, "node list --token-file token", exit.Failed).Stderr, "U+201C")
 
-	writeFile(t, "config.yaml", "---\n---\nauth: {type: basic, username: a, password: “b”}\n---\n")
-	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), exit.Done, "config.yaml: line 3: auth.password: curly quotes")
+	clitest.WriteFile(t, "config.yaml", "---\n---\nauth: {type: basic, username: a, password: “b”}\n---\n")
+	clitest.WantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), exit.Done, "config.yaml: line 3: auth.password: curly quotes")
 
 	if err := os.Truncate("config.yaml", 32<<20); err != nil {
 		t.Fatal(err)
 	}
-	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), exit.Failed, "larger than 1 MiB")
-	wantParts(t, runLine(t, server, "node list --token-file config.yaml", exit.Failed).stderr, "larger than 64 KiB")
-	wantParts(t, runLine(t, server, "node list --tls.ca_file config.yaml", exit.Failed).stderr, "larger than 16 MiB")
+	clitest.WantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), exit.Failed, "larger than 1 MiB")
+	clitest.WantParts(t, runLine(t, server, "node list --token-file config.yaml", exit.Failed).Stderr, "larger than 64 KiB")
+	clitest.WantParts(t, runLine(t, server, "node list --tls.ca_file config.yaml", exit.Failed).Stderr, "larger than 16 MiB")
 }
 
 func TestSecondDocumentIsNotLost(t *testing.T) {
 	isolate(t)
 	const two = "contexts: {a: {server: 'a:1'}}\n---\ncontexts: {b: {server: 'b:1'}}\n"
-	writeFile(t, "two.yaml", two)
-	t.Setenv(contextsVariable, "two.yaml")
-	wantOutcome(t, run(t, Options{}, "context", "use", "a"), exit.Failed, "line 2: a second document")
+	clitest.WriteFile(t, "two.yaml", two)
+	t.Setenv(client.ContextsVariable, "two.yaml")
+	clitest.WantOutcome(t, run(t, Options{}, "context", "use", "a"), exit.Failed, "line 2: a second document")
 	if output, code := runConfig(t, "two.yaml", "set", "server", "c:1"); code != exit.Failed {
 		t.Errorf("%d: %s", code, output)
 	}
@@ -130,10 +124,10 @@ func TestServerNameIsAFlag(t *testing.T) {
 	isolate(t)
 	address, ca, _ := servingAs(t, "cp.test")
 	line := "node list --tls.ca_file " + ca + " --tls.server_name "
-	wantParts(t, runLine(t, address, line+"other.test", exit.Failed).stderr, "valid for", "(--tls.server_name")
+	clitest.WantParts(t, runLine(t, address, line+"other.test", exit.Failed).Stderr, "valid for", "(--tls.server_name")
 	runLine(t, address, line+"cp.test", exit.Done)
-	wantOutcome(t, run(t, Options{}, "context", "add", "a", "--server", address, "--tls.server_name", "other.test", "--tls.ca_file", ca), exit.Done)
-	wantOutcome(t, run(t, Options{}, "node", "list", "--context", "a"), exit.Failed, "other.test")
+	clitest.WantOutcome(t, run(t, Options{}, "context", "add", "a", "--server", address, "--tls.server_name", "other.test", "--tls.ca_file", ca), exit.Done)
+	clitest.WantOutcome(t, run(t, Options{}, "node", "list", "--context", "a"), exit.Failed, "other.test")
 }
 
 func TestUpstreamsNameHeadersAndProxy(t *testing.T) {
@@ -160,10 +154,10 @@ func TestUpstreamsNameHeadersAndProxy(t *testing.T) {
 		}()
 		_, _ = io.Copy(conn, server)
 	}()
-	writeFile(t, "config.yaml", fmt.Sprintf("endpoint: https://127.0.0.9:1\nserver_name: cp.test\norigin: https://front.test\nheaders: {X-Tenant: ours}\n"+
+	clitest.WriteFile(t, "config.yaml", fmt.Sprintf("endpoint: https://127.0.0.9:1\nserver_name: cp.test\norigin: https://front.test\nheaders: {X-Tenant: ours}\n"+
 		"tls: {ca_file: %s}\nproxy: {url: 'http://%s', username: u, password: p, headers: {X-Via: yes}}", ca, proxy.Addr()))
-	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.code != exit.Done {
-		t.Fatal(got.stderr)
+	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.Code != exit.Done {
+		t.Fatal(got.Stderr)
 	}
 	if r := <-asked; r.Method != http.MethodConnect || r.Host != "127.0.0.9:1" || r.Header.Get("Proxy-Authorization") != "Basic dTpw" || r.Header.Get("X-Via") != "yes" {
 		t.Errorf("%+v", r)
@@ -175,18 +169,18 @@ func TestUpstreamsNameHeadersAndProxy(t *testing.T) {
 
 func TestUpstreamsHelpAndEndlessTimeout(t *testing.T) {
 	isolate(t)
-	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "controller", "help"), exit.Done, "Available Commands")
-	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "controller", "help", "route", "list"), exit.Done, "--origin-node-id")
-	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--timeout", "0s", "--server", serve(t, &stub{})), exit.Done)
+	clitest.WantOutcome(t, run(t, Options{Dialect: Slimctl}, "controller", "help"), exit.Done, "Available Commands")
+	clitest.WantOutcome(t, run(t, Options{Dialect: Slimctl}, "controller", "help", "route", "list"), exit.Done, "--origin-node-id")
+	clitest.WantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--timeout", "0s", "--server", serve(t, &stub{})), exit.Done)
 }
 
 func TestRestoreDryRunSendsNothing(t *testing.T) {
 	isolate(t)
 	s := &stub{snapshot: stateOf(t, "other", nil)}
 	server := serve(t, s)
-	writeFile(t, "saved", string(savedState(t)))
-	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run", exit.Failed).stderr, "another cluster", "--force")
-	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run --force", exit.Done).stdout, "Would replace", "Nothing was changed")
+	clitest.WriteFile(t, "saved", string(savedState(t)))
+	clitest.WantParts(t, runLine(t, server, "snapshot restore saved --dry-run", exit.Failed).Stderr, "another cluster", "--force")
+	clitest.WantParts(t, runLine(t, server, "snapshot restore saved --dry-run --force", exit.Done).Stdout, "Would replace", "Nothing was changed")
 	if slices.Contains(s.methods, "RestoreSnapshot") {
 		t.Errorf("the calls were %q", s.methods)
 	}
@@ -218,12 +212,12 @@ func TestConfigCheckFindsWhatServeWould(t *testing.T) {
 		{"northbound: {endpoint: '127.0.0.1:50052', " + plain + "}", "the port of northbound"},
 		{"admin: {endpoint: 'unix:///" + strings.Repeat("x", 120) + "'}", "admin.endpoint: the path of a socket"},
 	} {
-		writeFile(t, "x.yaml", test[0])
+		clitest.WriteFile(t, "x.yaml", test[0])
 		code := exit.Failed
 		if test[1] == "" {
 			code = exit.Done
 		}
-		wantOutcome(t, run(t, Options{}, "config", "check", "x.yaml"), code, test[1])
+		clitest.WantOutcome(t, run(t, Options{}, "config", "check", "x.yaml"), code, test[1])
 	}
 }
 
@@ -236,16 +230,16 @@ func TestABlockThatCannotBeReadInAClientsBundleIsAWarning(t *testing.T) {
 	}
 	const damaged = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
 	const line = "node list --tls.ca_file bundle.pem --tls.server_name cp.test"
-	writeFile(t, "bundle.pem", damaged+string(good))
-	wantParts(t, runLine(t, address, line, exit.Done).stderr, "Warning: tls.ca_file", "bundle.pem")
-	writeFile(t, "bundle.pem", damaged)
-	wantParts(t, runLine(t, address, line, exit.Failed).stderr, "bundle.pem")
+	clitest.WriteFile(t, "bundle.pem", damaged+string(good))
+	clitest.WantParts(t, runLine(t, address, line, exit.Done).Stderr, "Warning: tls.ca_file", "bundle.pem")
+	clitest.WriteFile(t, "bundle.pem", damaged)
+	clitest.WantParts(t, runLine(t, address, line, exit.Failed).Stderr, "bundle.pem")
 }
 
 // The YAML library reports each pair of equal keys, which takes the square of their number.
 func TestARepeatedKeyGivesAShortError(t *testing.T) {
 	isolate(t)
-	t.Setenv(contextsVariable, "config.yaml")
+	t.Setenv(client.ContextsVariable, "config.yaml")
 	for _, c := range []struct {
 		dialect   Dialect
 		line, key string
@@ -254,9 +248,9 @@ func TestARepeatedKeyGivesAShortError(t *testing.T) {
 		{SlimCP, "context list", "current_context"},
 		{SlimCP, "config check config.yaml", "dir"},
 	} {
-		writeFile(t, "config.yaml", strings.Repeat(c.key+": a\n", 500))
+		clitest.WriteFile(t, "config.yaml", strings.Repeat(c.key+": a\n", 500))
 		got := run(t, Options{Dialect: c.dialect}, strings.Fields(c.line)...)
-		if said := got.stdout + got.stderr; len(said) > 500 || !strings.Contains(said, c.key+": the key is there twice") {
+		if said := got.Stdout + got.Stderr; len(said) > 500 || !strings.Contains(said, c.key+": the key is there twice") {
 			t.Errorf("%s says %d bytes: %.200s", c.line, len(said), said)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
@@ -24,7 +25,7 @@ type filterNames struct{ origin, originShorthand, target string }
 
 var slimCPFilterNames = filterNames{origin: "origin", target: "target"}
 
-func (f *filterFlags) define(command *cobra.Command, c *Client, names filterNames) {
+func (f *filterFlags) define(command *cobra.Command, c *client.Client, names filterNames) {
 	flags := command.Flags()
 	flags.StringVarP(&f.origin, names.origin, names.originShorthand, "", "only those whose source is this node")
 	flags.StringVarP(&f.target, names.target, "t", "", "only those whose destination is this node")
@@ -43,7 +44,7 @@ func (f *filterFlags) statusesText() string {
 
 // check is called for an empty list. It fails if a filter names an unknown node or group, since a script must
 // not mistake a misspelled name for a node without links.
-func (f *filterFlags) check(command *cobra.Command, c *Client, action string) error {
+func (f *filterFlags) check(command *cobra.Command, c *client.Client, action string) error {
 	unknown, err := f.findUnknown(command, c, action)
 	if len(unknown) > 0 {
 		return unknown[0]
@@ -52,14 +53,14 @@ func (f *filterFlags) check(command *cobra.Command, c *Client, action string) er
 }
 
 // warnOfUnknown is like check, but only warns, since upstream's tool prints such a list like any other.
-func (f *filterFlags) warnOfUnknown(command *cobra.Command, c *Client, action string) error {
+func (f *filterFlags) warnOfUnknown(command *cobra.Command, c *client.Client, action string) error {
 	unknown, err := f.findUnknown(command, c, action)
 	output.Warn(command, xslices.Map(unknown, error.Error)...)
 	return err
 }
 
 // findUnknown returns an error for each filter that names no known node or group.
-func (f *filterFlags) findUnknown(command *cobra.Command, c *Client, action string) (unknown []error, err error) {
+func (f *filterFlags) findUnknown(command *cobra.Command, c *client.Client, action string) (unknown []error, err error) {
 	if f.origin == "" && f.target == "" {
 		return nil, nil
 	}

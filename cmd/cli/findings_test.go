@@ -12,6 +12,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // churning has names that keep coming, so a wait ends only by the index of the first answer.
@@ -27,7 +28,7 @@ func (c *churning) Convergence(ctx context.Context, request *slimcppb.Convergenc
 
 func TestWaitEndsInABusyFleet(t *testing.T) {
 	isolate(t)
-	wantParts(t, runLine(t, serve(t, &churning{}), "status --wait", exit.Done).stdout, "names come and go")
+	clitest.WantParts(t, runLine(t, serve(t, &churning{}), "status --wait", exit.Done).Stdout, "names come and go")
 }
 
 func TestWorstCauseComesFirst(t *testing.T) {
@@ -56,8 +57,8 @@ func TestVerboseListsAllFindings(t *testing.T) {
 	isolate(t)
 	server := serve(t, &troubled{})
 	for flag, want := range map[string]int{"--verbose=false": briefFindings, "--verbose": briefFindings + 2} {
-		if got := run(t, Options{}, "explain", "link", "a", "b", flag, "--server", server); strings.Count(got.stdout, "fault-") != want {
-			t.Errorf("%s: want %d findings:\n%s%s", flag, want, got.stdout, got.stderr)
+		if got := run(t, Options{}, "explain", "link", "a", "b", flag, "--server", server); strings.Count(got.Stdout, "fault-") != want {
+			t.Errorf("%s: want %d findings:\n%s%s", flag, want, got.Stdout, got.Stderr)
 		}
 	}
 }

@@ -12,7 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/northbound"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // fleetStub also has the FleetService. Each text of its answers is text.
@@ -79,8 +81,8 @@ func (s *fleetStub) ForgetGroup(ctx context.Context, request *slimcppb.ForgetGro
 func TestNodeShow(t *testing.T) {
 	isolate(t)
 	address := serve(t, &fleetStub{text: "x"})
-	wantParts(t, runLine(t, address, "node show a/1", exit.Done).stdout, "CONNECTED for ", "Links: 1\n  PENDING to group x", "y ago name x ANNOUNCED x\n")
-	wantParts(t, runLine(t, address, "node show a/1 -o wide", exit.Done).stdout,
+	clitest.WantParts(t, runLine(t, address, "node show a/1", exit.Done).Stdout, "CONNECTED for ", "Links: 1\n  PENDING to group x", "y ago name x ANNOUNCED x\n")
+	clitest.WantParts(t, runLine(t, address, "node show a/1 -o wide", exit.Done).Stdout,
 		"Node a/1\n", "CONNECTED since 2001-09-09T01:46:40Z (", "cp-2, from 10.0.0.1:9\n", "x, for other groups a:1, TLS\n",
 		"Links: 1\n  L PENDING to group x at b:1: x\n", "Names: 7\n  x\n  and 6 more\n", "2001-09-09T01:46:40Z name x ANNOUNCED x\n")
 }
@@ -102,7 +104,7 @@ func TestDrainWaitsOrSaysWhyNot(t *testing.T) {
 		{&fleetStub{bypassed: true, harm: "it would lose x"}, "", exit.NotConverged, "  it would lose x"},
 		{&fleetStub{stays: "no peer", harm: "it would separate x"}, "", exit.NotConverged, "still a gateway\n  it would separate x"},
 	} {
-		wantParts(t, runLine(t, serve(t, c.server), "node drain a/1 "+c.flags, c.code).stdout, c.want)
+		clitest.WantParts(t, runLine(t, serve(t, c.server), "node drain a/1 "+c.flags, c.code).Stdout, c.want)
 	}
 }
 
@@ -127,9 +129,9 @@ func TestFleetFilters(t *testing.T) {
 		t.Errorf("since %d", since)
 	}
 	for _, flag := range []string{"--since yesterday", "--kind route", "--state broken"} {
-		checkErrorLine(t, runLine(t, address, "events "+flag, exit.Usage).stderr, "accepted are")
+		checkErrorLine(t, runLine(t, address, "events "+flag, exit.Usage).Stderr, "accepted are")
 	}
-	wantParts(t, runLine(t, address, "name list -o name", exit.Done).stdout, "a/b/first/1\na/b/x/2\n")
+	clitest.WantParts(t, runLine(t, address, "name list -o name", exit.Done).Stdout, "a/b/first/1\na/b/x/2\n")
 }
 
 func TestFleetOutputStaysText(t *testing.T) {
@@ -142,11 +144,11 @@ func TestFleetOutputStaysText(t *testing.T) {
 		for _, format := range []string{"table", "wide", "name", "json"} {
 			words := strings.Split(strings.Replace(line, "ID", text, 1)+" -o "+format, " ")
 			got := run(t, options, words...)
-			shown := got.stdout + got.stderr
+			shown := got.Stdout + got.Stderr
 			if strings.Contains(shown, "\x1b") || strings.Contains(shown, "\nforged") || !strings.Contains(shown, "forged") && format != "json" {
 				t.Errorf("%s -o %s: %q", line, format, shown)
 			}
-			if format == "json" && !json.Valid([]byte(got.stdout)) || format != "json" && strings.Contains(shown, "\u202e") {
+			if format == "json" && !json.Valid([]byte(got.Stdout)) || format != "json" && strings.Contains(shown, "\u202e") {
 				t.Errorf("%s -o %s: %q", line, format, shown)
 			}
 		}
@@ -160,7 +162,7 @@ func TestFleetCompletion(t *testing.T) {
 		"node show a": "alpha/gateway-1", "node drain b": "beta/b", "node undrain b": "beta/b", "node forget b": "beta/b", "group forget d": "delta",
 		"name list -p a/": "a/b/first", "explain route a/": "a/b/first", "events -g d": "delta", "status --expect-groups d": "delta",
 	} {
-		if got := run(t, options, strings.Fields("__complete "+line)...).stdout; got != want+"\n:4\n" {
+		if got := run(t, options, strings.Fields("__complete "+line)...).Stdout; got != want+"\n:4\n" {
 			t.Errorf("%q is completed by %q", line, got)
 		}
 	}
@@ -170,21 +172,21 @@ func TestStatusExpectsNodesAndGroups(t *testing.T) {
 	isolate(t)
 	address := serve(t, &stub{})
 	runLine(t, address, "status --wait --expect-nodes 3 --expect-groups alpha", exit.Done)
-	checkErrorLine(t, runLine(t, address, "status --expect-nodes 4 --expect-groups alpha,beta,alpah", exit.NotConverged).stderr,
+	checkErrorLine(t, runLine(t, address, "status --expect-nodes 4 --expect-groups alpha,beta,alpah", exit.NotConverged).Stderr,
 		"group beta has no connected node, group alpah not found (did you mean alpha?), 3 of 4 expected nodes connected")
-	checkErrorLine(t, runLine(t, address, "status --expect-groups alpha,alpha-2,beta", exit.NotConverged).stderr, "group alpha-2 not found, group beta")
-	checkErrorLine(t, runLine(t, address, "status --wait --timeout 1s --expect-nodes 4", exit.NotConverged).stderr, "within 1s")
+	checkErrorLine(t, runLine(t, address, "status --expect-groups alpha,alpha-2,beta", exit.NotConverged).Stderr, "group alpha-2 not found, group beta")
+	checkErrorLine(t, runLine(t, address, "status --wait --timeout 1s --expect-nodes 4", exit.NotConverged).Stderr, "within 1s")
 }
 
 // staleOnly says yes only to stale questions.
 type staleOnly struct{ stub }
 
 func (s *staleOnly) Convergence(ctx context.Context, _ *slimcppb.ConvergenceRequest) (*slimcppb.ConvergenceResponse, error) {
-	return &slimcppb.ConvergenceResponse{Converged: len(metadata.ValueFromIncomingContext(ctx, consistencyKey)) > 0}, nil
+	return &slimcppb.ConvergenceResponse{Converged: len(metadata.ValueFromIncomingContext(ctx, northbound.ConsistencyKey)) > 0}, nil
 }
 
 func (s *staleOnly) ExplainLink(ctx context.Context, _ *slimcppb.ExplainLinkRequest) (*slimcppb.Explanation, error) {
-	return &slimcppb.Explanation{Works: len(metadata.ValueFromIncomingContext(ctx, consistencyKey)) > 0}, nil
+	return &slimcppb.Explanation{Works: len(metadata.ValueFromIncomingContext(ctx, northbound.ConsistencyKey)) > 0}, nil
 }
 
 func TestStatusAndExplainCanBeStale(t *testing.T) {
@@ -198,5 +200,5 @@ func TestStatusAndExplainCanBeStale(t *testing.T) {
 
 func TestOlderReplicaIsNamed(t *testing.T) {
 	isolate(t)
-	checkErrorLine(t, runLine(t, serve(t, &stub{}), "node drain a/1", exit.Failed).stderr, "older than this command")
+	checkErrorLine(t, runLine(t, serve(t, &stub{}), "node drain a/1", exit.Failed).Stderr, "older than this command")
 }

@@ -16,14 +16,16 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
-func generateLine(t *testing.T, arguments string) outcome {
+func generateLine(t *testing.T, arguments string) clitest.Outcome {
 	t.Helper()
 	return run(t, Options{}, strings.Fields("config generate "+arguments)...)
 }
@@ -44,41 +46,41 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3\n  slim-cp cluster status --wait --expect-replicas 3\n\nTo invite a site:\n  slim-cp group invite NAME > NAME.invitation\n\nGive bob"}},
 	} {
 		got := generateLine(t, step.arguments)
-		wantOutcome(t, got, exit.Done, step.says...)
-		if !strings.HasPrefix(got.stdout, step.begins) || got.stderr != "" {
-			t.Errorf("%q prints:\n%s%s", step.arguments, got.stdout, got.stderr)
+		clitest.WantOutcome(t, got, exit.Done, step.says...)
+		if !strings.HasPrefix(got.Stdout, step.begins) || got.Stderr != "" {
+			t.Errorf("%q prints:\n%s%s", step.arguments, got.Stdout, got.Stderr)
 		}
-		if strings.Contains(got.stdout, "export SLIM_CP_CONTEXT=bob") {
-			t.Errorf("%q leaves a reader's context for the later steps:\n%s", step.arguments, got.stdout)
+		if strings.Contains(got.Stdout, "export SLIM_CP_CONTEXT=bob") {
+			t.Errorf("%q leaves a reader's context for the later steps:\n%s", step.arguments, got.Stdout)
 		}
 	}
-	writeFile(t, "slim-cluster/all-replicas.yaml", "cluster: {snapshots: {retain: 72}}")
-	wantOutcome(t, generateLine(t, ""), exit.Done, "cp-1, cp-2, cp-4, one at a time", "systemctl restart")
+	clitest.WriteFile(t, "slim-cluster/all-replicas.yaml", "cluster: {snapshots: {retain: 72}}")
+	clitest.WantOutcome(t, generateLine(t, ""), exit.Done, "cp-1, cp-2, cp-4, one at a time", "systemctl restart")
 
-	writeFile(t, "slim-cluster/all-replicas.yaml", `northbound: [{endpoint: "0.0.0.0:50061", tls: {insecure: true}}]`)
-	wantOutcome(t, generateLine(t, "--renew"), exit.Done, "- reader: bob\n", "The listener 0.0.0.0:50061 has its own rules")
+	clitest.WriteFile(t, "slim-cluster/all-replicas.yaml", `northbound: [{endpoint: "0.0.0.0:50061", tls: {insecure: true}}]`)
+	clitest.WantOutcome(t, generateLine(t, "--renew"), exit.Done, "- reader: bob\n", "The listener 0.0.0.0:50061 has its own rules")
 
 	var document struct {
 		New   bool `json:"new_cluster"`
 		Roles map[string][]string
 	}
-	if err := json.Unmarshal([]byte(generateLine(t, "-o json").stdout), &document); err != nil || fmt.Sprint(document) != "{false map[admin:[admin] reader:[bob]]}" {
+	if err := json.Unmarshal([]byte(generateLine(t, "-o json").Stdout), &document); err != nil || fmt.Sprint(document) != "{false map[admin:[admin] reader:[bob]]}" {
 		t.Errorf("%v: %v", document, err)
 	}
 }
 
 func TestGenerateRestartsAReplicaThatHasMoved(t *testing.T) {
 	isolate(t)
-	if first := generateLine(t, "cp-1.example.org cp-2.example.org cp-3.example.org"); strings.Contains(first.stdout, "restart") {
-		t.Errorf("a new cluster is restarted:\n%s", first.stdout)
+	if first := generateLine(t, "cp-1.example.org cp-2.example.org cp-3.example.org"); strings.Contains(first.Stdout, "restart") {
+		t.Errorf("a new cluster is restarted:\n%s", first.Stdout)
 	}
-	wantOutcome(t, generateLine(t, "cp-2.example.net --remove cp-2"), exit.Done, "systemctl enable --now slim-cp\n  systemctl restart slim-cp\n")
+	clitest.WantOutcome(t, generateLine(t, "cp-2.example.net --remove cp-2"), exit.Done, "systemctl enable --now slim-cp\n  systemctl restart slim-cp\n")
 }
 
 func TestGenerateSaysHowPodsGetTheirFiles(t *testing.T) {
 	isolate(t)
 	for _, arguments := range []string{"--kubernetes", "--kubernetes --image slim-cp cp-1", "cp-1 --image slim-cp", "--kubernetes --image slim-cp --replicas 0"} {
-		wantOutcome(t, generateLine(t, arguments), exit.Usage, "--")
+		clitest.WantOutcome(t, generateLine(t, arguments), exit.Usage, "--")
 	}
 	const upgrade = "--namespace control -f secret.yaml\n  helm upgrade --install slim-cp CHART --namespace control --wait --values values.yaml --values own-values.yaml\n"
 	for _, step := range []struct {
@@ -94,19 +96,19 @@ func TestGenerateSaysHowPodsGetTheirFiles(t *testing.T) {
 		{"--reader bob", []string{"- reader: bob", "Give bob the folder"}},
 		{"--address cp.example.org --hubs hub,hub-b", []string{"--dir sites/hub-b --external-endpoint HOST:443"}},
 	} {
-		wantOutcome(t, generateLine(t, step.arguments), exit.Done, append(step.says, upgrade)...)
+		clitest.WantOutcome(t, generateLine(t, step.arguments), exit.Done, append(step.says, upgrade)...)
 	}
 }
 
 func TestGenerateForwardsThePortsThatItsStepsUse(t *testing.T) {
 	isolate(t)
-	wantOutcome(t, generateLine(t, "--kubernetes --image slim-cp:1"), exit.Done, "statefulset/slim-control 50051 50052 50054 ", "--via 127.0.0.1:50052 ")
+	clitest.WantOutcome(t, generateLine(t, "--kubernetes --image slim-cp:1"), exit.Done, "statefulset/slim-control 50051 50052 50054 ", "--via 127.0.0.1:50052 ")
 }
 
 func TestGenerateSaysHowHubsJoin(t *testing.T) {
 	isolate(t)
 	for _, arguments := range []string{"cp-1 --hubs=", "cp-1 --hubs hub-a, hub-b", "cp-1 --hubs hub-a,hub-a", "cp-1 hubs hub-a"} {
-		wantOutcome(t, generateLine(t, arguments), exit.Usage, "hub")
+		clitest.WantOutcome(t, generateLine(t, arguments), exit.Usage, "hub")
 	}
 	const apply, inviteSite = "slim-cp topology apply fleet.yaml", "slim-cp group invite NAME > NAME.invitation"
 	joining := func(hubs ...string) []string {
@@ -127,8 +129,8 @@ func TestGenerateSaysHowHubsJoin(t *testing.T) {
 		{"cp-1 --dir other", joining("hub")},
 	} {
 		got := generateLine(t, step.arguments)
-		if commands := regexp.MustCompile(`(sudo )?slim-cp (topology|group) .*`).FindAllString(got.stdout, -1); !slices.Equal(commands, step.want) {
-			t.Errorf("%q prints %q, want %q\n%s", step.arguments, commands, step.want, got.stderr)
+		if commands := regexp.MustCompile(`(sudo )?slim-cp (topology|group) .*`).FindAllString(got.Stdout, -1); !slices.Equal(commands, step.want) {
+			t.Errorf("%q prints %q, want %q\n%s", step.arguments, commands, step.want, got.Stderr)
 		}
 	}
 }
@@ -136,45 +138,45 @@ func TestGenerateSaysHowHubsJoin(t *testing.T) {
 func TestGenerateWarnsOfALostKeyOnlyIfItMadeOne(t *testing.T) {
 	isolate(t)
 	const warning = "Never copy them over"
-	wantOutcome(t, generateLine(t, "cp-1 --dir lost"), exit.Done, warning)
+	clitest.WantOutcome(t, generateLine(t, "cp-1 --dir lost"), exit.Done, warning)
 	key, err := os.ReadFile("lost/key-1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, "key-1", string(key))
+	clitest.WriteFile(t, "key-1", string(key))
 	got := generateLine(t, "cp-1 --dir .")
-	wantOutcome(t, got, exit.Done, "docs/rotate.md#replace-a-lost-generated-directory")
-	if strings.Contains(got.stdout, warning) {
-		t.Errorf("with the cluster's own key:\n%s", got.stdout)
+	clitest.WantOutcome(t, got, exit.Done, "docs/rotate.md#replace-a-lost-generated-directory")
+	if strings.Contains(got.Stdout, warning) {
+		t.Errorf("with the cluster's own key:\n%s", got.Stdout)
 	}
 }
 
 func TestHostNamedLikeAFlag(t *testing.T) {
 	isolate(t)
 	for _, arguments := range []string{"renew", "Renew", "cp-1 remove cp-3", "cp-1 operator alice", "cp-1 reader bob", "cp-1 dir a", "cp-1 output json", "help"} {
-		wantOutcome(t, generateLine(t, arguments), exit.Usage, "named like a flag")
+		clitest.WantOutcome(t, generateLine(t, arguments), exit.Usage, "named like a flag")
 	}
 	if _, err := os.Stat(defaultClusterDir); err == nil {
 		t.Error("a refused run has made the directory")
 	}
-	wantOutcome(t, generateLine(t, "renew. reader.example.org"), exit.Done, "replicas/renew/", "replicas/reader/")
+	clitest.WantOutcome(t, generateLine(t, "renew. reader.example.org"), exit.Done, "replicas/renew/", "replicas/reader/")
 }
 
 func TestGeneratedFilesPassTheirCheck(t *testing.T) {
 	isolate(t)
-	check := func(file string) outcome { return run(t, Options{}, "config", "check", "--strict", file) }
+	check := func(file string) clitest.Outcome { return run(t, Options{}, "config", "check", "--strict", file) }
 	for _, arguments := range []string{"cp-1 cp-2 cp-3", "--reader bob"} {
-		wantOutcome(t, generateLine(t, arguments), exit.Done)
+		clitest.WantOutcome(t, generateLine(t, arguments), exit.Done)
 		for _, file := range []string{"replicas/cp-1/slim-cp.yaml", "all-replicas.yaml", "fleet.yaml"} {
-			wantOutcome(t, check("slim-cluster/"+file), exit.Done, "is valid")
+			clitest.WantOutcome(t, check("slim-cluster/"+file), exit.Done, "is valid")
 		}
 	}
-	writeFile(t, "slim-cluster/all-replicas.yaml", "limits: {links: many}")
-	wantOutcome(t, check("slim-cluster/all-replicas.yaml"), exit.Failed, "limits.links")
+	clitest.WriteFile(t, "slim-cluster/all-replicas.yaml", "limits: {links: many}")
+	clitest.WantOutcome(t, check("slim-cluster/all-replicas.yaml"), exit.Failed, "limits.links")
 	t.Chdir("slim-cluster/replicas/cp-2")
-	wantOutcome(t, check("slim-cp.yaml"), exit.Done)
-	writeFile(t, "key-1", "short")
-	wantOutcome(t, check("slim-cp.yaml"), exit.Failed, "encryption.keys")
+	clitest.WantOutcome(t, check("slim-cp.yaml"), exit.Done)
+	clitest.WriteFile(t, "key-1", "short")
+	clitest.WantOutcome(t, check("slim-cp.yaml"), exit.Failed, "encryption.keys")
 }
 
 type inviter struct {
@@ -187,7 +189,7 @@ func (inviter) Invite(context.Context, *slimcppb.InviteRequest) (*slimcppb.Invit
 
 func TestInviteTakesAddressesAndCAFromTheOperatorsFolder(t *testing.T) {
 	isolate(t)
-	wantOutcome(t, generateLine(t, "cp-1 cp-2 cp-3"), exit.Done)
+	clitest.WantOutcome(t, generateLine(t, "cp-1 cp-2 cp-3"), exit.Done)
 	pair, err := tls.LoadX509KeyPair("slim-cluster/replicas/cp-1/server.pem", "slim-cluster/replicas/cp-1/server.key")
 	if err != nil {
 		t.Fatal(err)
@@ -196,22 +198,22 @@ func TestInviteTakesAddressesAndCAFromTheOperatorsFolder(t *testing.T) {
 	slimcppb.RegisterSiteServiceServer(server, inviter{})
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)
-	t.Setenv(contextsVariable, "slim-cluster/operators/admin/contexts.yaml")
-	invite := func(flags string) outcome {
+	t.Setenv(client.ContextsVariable, "slim-cluster/operators/admin/contexts.yaml")
+	invite := func(flags string) clitest.Outcome {
 		return run(t, Options{}, strings.Fields("group invite berlin --context admin --server "+listener.Addr().String()+" "+flags)...)
 	}
 	want := func(flags, addresses string, authorities int, warned bool) {
 		t.Helper()
 		got := invite(flags)
-		line, err := site.Decode(got.stdout)
+		line, err := site.Decode(got.Stdout)
 		if err != nil {
-			t.Fatalf("%q: %v\n%s", flags, err, got.stderr)
+			t.Fatalf("%q: %v\n%s", flags, err, got.Stderr)
 		}
 		if strings.Join(line.GetAddresses(), ",") != addresses || len(line.GetAuthorities()) != authorities {
 			t.Errorf("%q: the invitation has %q and %d CAs", flags, line.GetAddresses(), len(line.GetAuthorities()))
 		}
-		if strings.Contains(got.stderr, "--ca-file slim-cluster/operators/admin/ca.pem") != warned {
-			t.Errorf("%q: %s", flags, got.stderr)
+		if strings.Contains(got.Stderr, "--ca-file slim-cluster/operators/admin/ca.pem") != warned {
+			t.Errorf("%q: %s", flags, got.Stderr)
 		}
 	}
 	var both []byte
@@ -219,33 +221,33 @@ func TestInviteTakesAddressesAndCAFromTheOperatorsFolder(t *testing.T) {
 		certificate, _ := os.ReadFile("slim-cluster/" + name + ".pem")
 		both = append(both, certificate...)
 	}
-	writeFile(t, "both.pem", string(both))
+	clitest.WriteFile(t, "both.pem", string(both))
 	want("", "cp-1:50052,cp-2:50052,cp-3:50052", 1, false)
 	want("--ca-file both.pem", "cp-1:50052,cp-2:50052,cp-3:50052", 2, false)
 	want("--address lb:443", "lb:443", 0, true)
 	want("--address lb:443 --ca-file both.pem", "lb:443", 2, false)
-	wantOutcome(t, generateLine(t, "--address slim-cp.example.org"), exit.Done)
+	clitest.WantOutcome(t, generateLine(t, "--address slim-cp.example.org"), exit.Done)
 	want("", "slim-cp.example.org:50052", 1, false)
 
 	// With another CA the command may be talking to another cluster.
-	wantOutcome(t, invite("--tls.ca_file both.pem"), exit.Usage, "--address is missing")
-	writeFile(t, "slim-cluster/operators/admin/invitations.yaml", "ca_file: ca.pem")
-	wantOutcome(t, invite(""), exit.Failed, "invitations.yaml has no addresses")
+	clitest.WantOutcome(t, invite("--tls.ca_file both.pem"), exit.Usage, "--address is missing")
+	clitest.WriteFile(t, "slim-cluster/operators/admin/invitations.yaml", "ca_file: ca.pem")
+	clitest.WantOutcome(t, invite(""), exit.Failed, "invitations.yaml has no addresses")
 }
 
 func TestGenerateGivesEachFlagItsRole(t *testing.T) {
 	isolate(t)
 	got := generateLine(t, "admin --admin alice --operator carol --reader bob") // A host may be called admin.
-	wantOutcome(t, got, exit.Done)
-	wantParts(t, got.stdout, "- admin: alice\n", "- operator: carol ", "- reader: bob\n")
+	clitest.WantOutcome(t, got, exit.Done)
+	clitest.WantParts(t, got.Stdout, "- admin: alice\n", "- operator: carol ", "- reader: bob\n")
 }
 
 func TestGenerateLeavesAnAdministratorWhomOperatorNames(t *testing.T) {
 	isolate(t)
-	wantOutcome(t, generateLine(t, "cp-1 --admin alice,carol"), exit.Done)
+	clitest.WantOutcome(t, generateLine(t, "cp-1 --admin alice,carol"), exit.Done)
 	got := generateLine(t, "--operator carol,dave")
-	wantParts(t, got.stdout, "- admin: alice, carol\n", "- operator: dave ")
-	wantParts(t, got.stderr, "carol is an administrator, and stays one")
+	clitest.WantParts(t, got.Stdout, "- admin: alice, carol\n", "- operator: dave ")
+	clitest.WantParts(t, got.Stderr, "carol is an administrator, and stays one")
 }
 
 func TestGenerateDryRunPredictsTheRunAndWritesNothing(t *testing.T) {
@@ -259,7 +261,7 @@ func TestGenerateDryRunPredictsTheRunAndWritesNothing(t *testing.T) {
 	) {
 		t.Helper()
 		got := generateLine(t, line+" -o json")
-		if err := json.Unmarshal([]byte(got.stdout), &said); err != nil {
+		if err := json.Unmarshal([]byte(got.Stdout), &said); err != nil {
 			t.Fatalf("%s: %v: %+v", line, err, got)
 		}
 		return said
@@ -278,7 +280,7 @@ func TestGenerateDryRunPredictsTheRunAndWritesNothing(t *testing.T) {
 	}{{"cp-1.example cp-2.example cp-3.example", true}, {"", false}, {"--reader bob", true}, {"--reader bob", false}, {"--renew", true}} {
 		before := files()
 		dry := document(step.line + " --dry-run")
-		wantParts(t, generateLine(t, step.line+" --dry-run").stdout, map[bool]string{true: "Nothing was changed. Would write", false: "No file in"}[step.changes])
+		clitest.WantParts(t, generateLine(t, step.line+" --dry-run").Stdout, map[bool]string{true: "Nothing was changed. Would write", false: "No file in"}[step.changes])
 		if !slices.Equal(files(), before) {
 			t.Fatalf("%q: the dry run has changed the directory", step.line)
 		}
@@ -287,7 +289,7 @@ func TestGenerateDryRunPredictsTheRunAndWritesNothing(t *testing.T) {
 			t.Errorf("%q: the dry run says %+v, and the run %+v", step.line, dry, done)
 		}
 	}
-	_, steps, _ := strings.Cut(generateLine(t, "--remove cp-3.example").stdout, "Connect as")
+	_, steps, _ := strings.Cut(generateLine(t, "--remove cp-3.example").Stdout, "Connect as")
 	if removal := strings.Index(steps, "cluster remove cp-3"); removal < 0 || strings.Index(steps, "--wait") < removal {
 		t.Errorf("the check of a smaller cluster does not follow the removal:%s", steps)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
@@ -220,7 +221,7 @@ func bracketIPv6(host string) string {
 
 // contextVariables returns the shell assignments that make commands use the context in an operator's folder.
 func contextVariables(operator string) string {
-	return fmt.Sprintf(`SLIM_CP_CONTEXT=%s %s="$PWD/%s/%s"`, operator, contextsVariable, clusterfiles.OperatorFolder(operator), clusterfiles.ContextsFile)
+	return fmt.Sprintf(`SLIM_CP_CONTEXT=%s %s="$PWD/%s/%s"`, operator, client.ContextsVariable, clusterfiles.OperatorFolder(operator), clusterfiles.ContextsFile)
 }
 
 // administratorSteps returns the printed steps that select an administrator's context in the shell,

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 func uploadSettings(secret string) string {
@@ -14,20 +16,20 @@ func uploadSettings(secret string) string {
 func TestGenerateLeavesTheKeyOfUploadsToTheReplicas(t *testing.T) {
 	for cluster, file := range map[string]string{onMachines: "replicas/cp-2/slim-cp.yaml", inPods: "values.yaml"} {
 		for _, secret := range []string{"${file:/only/there/secret}", "${env:ONLY_THERE}"} {
-			if got := generateWith(t, cluster, uploadSettings(secret)); got.stderr != "" {
-				t.Errorf("%s: %s", secret, got.stderr)
+			if got := generateWith(t, cluster, uploadSettings(secret)); got.Stderr != "" {
+				t.Errorf("%s: %s", secret, got.Stderr)
 			}
 			written, _ := os.ReadFile("slim-cluster/" + file)
-			wantParts(t, string(written), "s3://backups/prod", secret)
+			clitest.WantParts(t, string(written), "s3://backups/prod", secret)
 		}
 	}
 }
 
 func TestGenerateAsksOnlyForAReloadToUpload(t *testing.T) {
 	got := generateWith(t, onMachines, uploadSettings("${file:/only/there/secret}"))
-	wantParts(t, got.stdout, "systemctl reload slim-cp")
-	wantNoParts(t, got.stdout, "systemctl restart")
-	wantParts(t, generateWith(t, onMachines, "cluster: {snapshots: {interval: 5m}}").stdout, "systemctl restart slim-cp")
+	clitest.WantParts(t, got.Stdout, "systemctl reload slim-cp")
+	clitest.WantNoParts(t, got.Stdout, "systemctl restart")
+	clitest.WantParts(t, generateWith(t, onMachines, "cluster: {snapshots: {interval: 5m}}").Stdout, "systemctl restart slim-cp")
 }
 
 func TestGenerateWarnsOfASecretInTheConfigMap(t *testing.T) {
@@ -38,17 +40,17 @@ func TestGenerateWarnsOfASecretInTheConfigMap(t *testing.T) {
 		{"topology.registration_auth.secrets.oslo", "topology: {registration_auth: {secrets: {oslo: " + secret + "}}}"},
 		{"northbound.auth.users.admin", "northbound: {auth: {type: basic, users: {admin: " + secret + "}}}"},
 	} {
-		warnings := generateWith(t, inPods, test.settings).stderr
-		wantParts(t, warnings, "all-replicas.yaml: "+test.key+": this secret ends up in a ConfigMap")
-		wantNoParts(t, warnings, secret)
-		wantNoParts(t, generateWith(t, onMachines, test.settings).stderr, "in a ConfigMap")
+		warnings := generateWith(t, inPods, test.settings).Stderr
+		clitest.WantParts(t, warnings, "all-replicas.yaml: "+test.key+": this secret ends up in a ConfigMap")
+		clitest.WantNoParts(t, warnings, secret)
+		clitest.WantNoParts(t, generateWith(t, onMachines, test.settings).Stderr, "in a ConfigMap")
 	}
 	const hashed = `northbound: {auth: {type: basic, users: {admin: "$2y$10$CwTycUXWue0Thq9StjUM0uJ8vU1l8QlTe5s3f9e6q6sT1p0G6v5iK"}}}`
-	wantNoParts(t, generateWith(t, inPods, hashed).stderr, "in a ConfigMap")
+	clitest.WantNoParts(t, generateWith(t, inPods, hashed).Stderr, "in a ConfigMap")
 }
 
 func TestGenerateNamesWhatAReplicasFolderLacks(t *testing.T) {
-	steps := generateWith(t, onMachines, uploadSettings("${env:ONLY_THERE}")).stdout
-	wantParts(t, steps, "'ls -l /only/there/ca.pem'", "'ls -l /only/there/id'", "ONLY_THERE=")
-	wantNoParts(t, generateWith(t, onMachines, strings.Replace(uploadSettings("s"), "/only/there/ca.pem", "/etc/slim-cp/cluster-ca.pem", 1)).stdout, "cluster-ca.pem")
+	steps := generateWith(t, onMachines, uploadSettings("${env:ONLY_THERE}")).Stdout
+	clitest.WantParts(t, steps, "'ls -l /only/there/ca.pem'", "'ls -l /only/there/id'", "ONLY_THERE=")
+	clitest.WantNoParts(t, generateWith(t, onMachines, strings.Replace(uploadSettings("s"), "/only/there/ca.pem", "/etc/slim-cp/cluster-ca.pem", 1)).Stdout, "cluster-ca.pem")
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 const (
@@ -15,23 +16,14 @@ const (
 )
 
 // generateWith makes a directory, and runs the command again with some shared settings.
-func generateWith(t *testing.T, first, settings string) outcome {
+func generateWith(t *testing.T, first, settings string) clitest.Outcome {
 	t.Helper()
 	isolate(t)
-	wantOutcome(t, generateLine(t, first), exit.Done)
-	writeFile(t, "slim-cluster/all-replicas.yaml", settings)
+	clitest.WantOutcome(t, generateLine(t, first), exit.Done)
+	clitest.WriteFile(t, "slim-cluster/all-replicas.yaml", settings)
 	got := generateLine(t, "")
-	wantOutcome(t, got, exit.Done)
+	clitest.WantOutcome(t, got, exit.Done)
 	return got
-}
-
-func wantNoParts(t *testing.T, got string, texts ...string) {
-	t.Helper()
-	for _, text := range texts {
-		if strings.Contains(got, text) {
-			t.Errorf("want no %q in:\n%s", text, got)
-		}
-	}
 }
 
 func TestGenerateWarnsOfOpenPorts(t *testing.T) {
@@ -66,11 +58,11 @@ func TestGenerateWarnsOfOpenPorts(t *testing.T) {
 		for _, cluster := range test.clusters {
 			t.Run(name, func(t *testing.T) {
 				got := generateWith(t, cluster, test.settings)
-				wantParts(t, got.stderr, "all-replicas.yaml: "+test.key+": ", test.says)
-				wantParts(t, got.stdout, "Access, once", test.says)
-				wantNoParts(t, got.stdout, "Nobody else")
+				clitest.WantParts(t, got.Stderr, "all-replicas.yaml: "+test.key+": ", test.says)
+				clitest.WantParts(t, got.Stdout, "Access, once", test.says)
+				clitest.WantNoParts(t, got.Stdout, "Nobody else")
 				if test.key == "northbound" {
-					wantNoParts(t, got.stdout, "certificate of operator-ca")
+					clitest.WantNoParts(t, got.Stdout, "certificate of operator-ca")
 				}
 			})
 		}
@@ -87,8 +79,8 @@ func TestGenerateIsQuietAboutClosedPorts(t *testing.T) {
 		"{sessions: {shutdown_delay: 2s}, limits: {sessions_per_host: 5}, topology: {registration_auth: {type: shared_secret}}}",
 	} {
 		for _, cluster := range []string{onMachines + " --reader bob", inPods} {
-			if got := generateWith(t, cluster, settings); got.stderr != "" {
-				t.Errorf("%s: %s", settings, got.stderr)
+			if got := generateWith(t, cluster, settings); got.Stderr != "" {
+				t.Errorf("%s: %s", settings, got.Stderr)
 			}
 		}
 	}
@@ -102,8 +94,8 @@ func TestGenerateSaysWhoGetsInWithoutRoles(t *testing.T) {
 		"northbound: {tls: {client_ca: {type: spire}}}":                                  "every workload that SPIRE vouches for has the role operator",
 	} {
 		got := generateWith(t, onMachines, settings)
-		wantParts(t, got.stdout, want)
-		wantNoParts(t, got.stdout, "certificate of operator-ca")
+		clitest.WantParts(t, got.Stdout, want)
+		clitest.WantNoParts(t, got.Stdout, "certificate of operator-ca")
 	}
 }
 
@@ -121,17 +113,17 @@ func TestGenerateSendsSettingsOfTheFleetToItsFile(t *testing.T) {
 	} {
 		for _, cluster := range []string{onMachines, inPods} {
 			got := generateWith(t, cluster, settings)
-			wantParts(t, got.stderr, "all-replicas.yaml: "+key+": ", "topology apply fleet.yaml")
-			wantNoParts(t, got.stderr, "sessions_per_host", secret)
+			clitest.WantParts(t, got.Stderr, "all-replicas.yaml: "+key+": ", "topology apply fleet.yaml")
+			clitest.WantNoParts(t, got.Stderr, "sessions_per_host", secret)
 		}
 	}
 
 	generateWith(t, onMachines, "{sessions: {hold: 72h}, topology: {registration_auth: {type: spire, socket_path: /a}}}")
 	// A strict check that passed before these warnings must go on passing.
-	wantOutcome(t, run(t, Options{}, "config", "check", "--strict", "slim-cluster/all-replicas.yaml"), exit.Done)
-	writeFile(t, "slim-cluster/fleet.yaml", "{sessions: {hold: 72h}, topology: {registration_auth: {type: spire, socket_path: keep}}}")
-	if got := generateLine(t, ""); got.stderr != "" {
-		t.Errorf("both files say the same: %s", got.stderr)
+	clitest.WantOutcome(t, run(t, Options{}, "config", "check", "--strict", "slim-cluster/all-replicas.yaml"), exit.Done)
+	clitest.WriteFile(t, "slim-cluster/fleet.yaml", "{sessions: {hold: 72h}, topology: {registration_auth: {type: spire, socket_path: keep}}}")
+	if got := generateLine(t, ""); got.Stderr != "" {
+		t.Errorf("both files say the same: %s", got.Stderr)
 	}
 }
 
@@ -147,67 +139,67 @@ func TestGenerateLetsReplicasTakeALowPort(t *testing.T) {
 		`admin: {endpoint: "127.0.0.1:80"}`,
 		`southbound: [{endpoint: "0.0.0.0:443", ` + serverTLS + "}]",
 	} {
-		wantParts(t, generateWith(t, onMachines, settings).stdout, install+"  systemctl restart slim-cp\n")
-		wantParts(t, read("replicas/cp-3/low-port.conf"), "AmbientCapabilities=CAP_NET_BIND_SERVICE")
+		clitest.WantParts(t, generateWith(t, onMachines, settings).Stdout, install+"  systemctl restart slim-cp\n")
+		clitest.WantParts(t, read("replicas/cp-3/low-port.conf"), "AmbientCapabilities=CAP_NET_BIND_SERVICE")
 	}
 	for _, endpoint := range []string{"0.0.0.0:443", "https://0.0.0.0:443/", "${env:IP}:443"} {
 		got := generateWith(t, onMachines, `southbound: {endpoint: "`+endpoint+`"}`)
-		wantParts(t, got.stdout, install)
-		wantParts(t, got.stderr, "sites that have joined still dial the port 50052")
-		wantParts(t, read("operators/admin/invitations.yaml"), `"cp-2:443"`)
-		wantParts(t, read("replicas/cp-2/slim-cp.yaml"), `site_address: "cp-2:443"`)
+		clitest.WantParts(t, got.Stdout, install)
+		clitest.WantParts(t, got.Stderr, "sites that have joined still dial the port 50052")
+		clitest.WantParts(t, read("operators/admin/invitations.yaml"), `"cp-2:443"`)
+		clitest.WantParts(t, read("replicas/cp-2/slim-cp.yaml"), `site_address: "cp-2:443"`)
 	}
-	wantParts(t, generateLine(t, "cp-4 cp-5").stdout, install+"  systemctl enable --now slim-cp\n")
+	clitest.WantParts(t, generateLine(t, "cp-4 cp-5").Stdout, install+"  systemctl enable --now slim-cp\n")
 
 	// The files of 0.5.0 have the port, and lack the drop-in.
 	if err := os.Remove("slim-cluster/replicas/cp-2/low-port.conf"); err != nil {
 		t.Fatal(err)
 	}
-	wantParts(t, generateLine(t, "").stdout, "As root on cp-2, one at a time", install)
+	clitest.WantParts(t, generateLine(t, "").Stdout, "As root on cp-2, one at a time", install)
 
-	wantNoParts(t, generateWith(t, onMachines, `southbound: {endpoint: "0.0.0.0:1024"}`).stdout, "low-port")
-	wantParts(t, generateWith(t, onMachines, `southbound: {endpoint: "0.0.0.0:${env:PORT}"}`).stderr, "southbound.endpoint: ", "name the port 50052")
-	wantParts(t, generateWith(t, inPods, `southbound: [{endpoint: "0.0.0.0:443", `+serverTLS+"}]").stderr, "southbound[1].endpoint: ", "load balancer")
+	clitest.WantNoParts(t, generateWith(t, onMachines, `southbound: {endpoint: "0.0.0.0:1024"}`).Stdout, "low-port")
+	clitest.WantParts(t, generateWith(t, onMachines, `southbound: {endpoint: "0.0.0.0:${env:PORT}"}`).Stderr, "southbound.endpoint: ", "name the port 50052")
+	clitest.WantParts(t, generateWith(t, inPods, `southbound: [{endpoint: "0.0.0.0:443", `+serverTLS+"}]").Stderr, "southbound[1].endpoint: ", "load balancer")
 }
 
 func TestGenerateSaysWhatItRemoves(t *testing.T) {
 	generateWith(t, onMachines+" --admin admin,alice --reader erin --address lb.example.org", "northbound: {roles: {operator: {names: [erin, by-hand]}}}")
-	wantParts(t, generateLine(t, "--remove alice,lb.example.org").stdout, "Removed the user alice.\n", "Removed the address lb.example.org.\n")
+	clitest.WantParts(t, generateLine(t, "--remove alice,lb.example.org").Stdout, "Removed the user alice.\n", "Removed the address lb.example.org.\n")
 
 	refused := generateLine(t, "--remove erin")
-	wantOutcome(t, refused, exit.Failed, "erin cannot be removed", "all-replicas.yaml")
-	wantNoParts(t, refused.stdout+refused.stderr, "is removed")
+	clitest.WantOutcome(t, refused, exit.Failed, "erin cannot be removed", "all-replicas.yaml")
+	clitest.WantNoParts(t, refused.Stdout+refused.Stderr, "is removed")
 
 	byHand := generateLine(t, "--remove by-hand")
-	wantOutcome(t, byHand, exit.Failed)
-	wantParts(t, byHand.stderr, `"by-hand" keeps the role operator`, "all-replicas.yaml")
+	clitest.WantOutcome(t, byHand, exit.Failed)
+	clitest.WantParts(t, byHand.Stderr, `"by-hand" keeps the role operator`, "all-replicas.yaml")
 }
 
 func TestGenerateLeavesTheShellWithAnAdministrator(t *testing.T) {
 	generateWith(t, onMachines+" --reader erin", "northbound: {roles: {operator: {names: [erin]}}}")
-	got := generateLine(t, "--renew").stdout
-	wantParts(t, got, "export SLIM_CP_CONTEXT=admin", "operators/erin, with which this shows the role operator", "cannot invite")
-	wantNoParts(t, got, "export SLIM_CP_CONTEXT=erin")
+	got := generateLine(t, "--renew").Stdout
+	clitest.WantParts(t, got, "export SLIM_CP_CONTEXT=admin", "operators/erin, with which this shows the role operator", "cannot invite")
+	clitest.WantNoParts(t, got, "export SLIM_CP_CONTEXT=erin")
 }
 
 func TestGenerateAccountsForANewListenerOnLoopback(t *testing.T) {
 	got := generateWith(t, onMachines, `northbound: [{endpoint: "127.0.0.1:7000", tls: {insecure: true}}]`)
-	wantParts(t, got.stdout, "every user of a replica's machine has the role admin")
+	clitest.WantParts(t, got.Stdout, "every user of a replica's machine has the role admin")
 }
 
 func TestGenerateTakesAReferenceAtTheStartOfAPath(t *testing.T) {
-	if got := generateWith(t, onMachines, `southbound: {tls: {source: {key: "${env:KEYS}/server.key"}}}`); got.stderr != "" {
-		t.Errorf("a right reference gets a warning: %s", got.stderr)
+	if got := generateWith(t, onMachines, `southbound: {tls: {source: {key: "${env:KEYS}/server.key"}}}`); got.Stderr != "" {
+		t.Errorf("a right reference gets a warning: %s", got.Stderr)
 	}
 	for settings, want := range map[string]string{
 		`audit: {changes_file: $HOME/audit}`:     "only a shell",
 		`audit: {changes_file: "~/${env:FILE}"}`: "only a shell",
 		`reconciler: {colour: "${env:COLOUR}"}`:  "unknown key",
 	} {
-		wantParts(t, generateWith(t, onMachines, settings).stderr, want)
+		clitest.WantParts(t, generateWith(t, onMachines, settings).Stderr, want)
 	}
-	writeFile(t, "slim-cluster/all-replicas.yaml", `cluster: {colour: "${env:COLOUR}"}`)
-	wantOutcome(t, generateLine(t, ""), exit.Failed, "cluster.colour: unknown key")
+	clitest.WriteFile(t, "slim-cluster/all-replicas.yaml", `cluster: {colour: "${env:COLOUR}"}`)
+	clitest.WantOutcome(t, generateLine(t, ""), exit.Failed, "cluster.colour: unknown key")
 }
 
 func TestGenerateWarnsOfANullThatRemovesNothing(t *testing.T) {
@@ -217,11 +209,11 @@ func TestGenerateWarnsOfANullThatRemovesNothing(t *testing.T) {
 		"admin: ~":                               "admin",
 		"northbound: [{tls: {client_ca: null}}]": "northbound.tls.client_ca",
 	} {
-		wantParts(t, generateWith(t, onMachines, settings).stderr, "all-replicas.yaml: "+key+": ", "{$patch: delete}")
+		clitest.WantParts(t, generateWith(t, onMachines, settings).Stderr, "all-replicas.yaml: "+key+": ", "{$patch: delete}")
 	}
 	for _, settings := range []string{"cluster:\n  # snapshots: {retain: 72}", "cluster: {snapshots: null}"} {
-		if got := generateWith(t, onMachines, settings); got.stderr != "" {
-			t.Errorf("%s: %s", settings, got.stderr)
+		if got := generateWith(t, onMachines, settings); got.Stderr != "" {
+			t.Errorf("%s: %s", settings, got.Stderr)
 		}
 	}
 }

@@ -104,18 +104,18 @@ func TestGolden(t *testing.T) {
 					arguments = append(arguments, "--server", serve(t, &stub{empty: variant.empty}), "--output", variant.output)
 					got := run(t, dialect.options, arguments...)
 					if c.no {
-						if got.code != exit.NotConverged || !strings.HasPrefix(got.stderr, "Error: ") {
-							t.Fatalf("exit code %d, stderr %q; want %d and an error", got.code, got.stderr, exit.NotConverged)
+						if got.Code != exit.NotConverged || !strings.HasPrefix(got.Stderr, "Error: ") {
+							t.Fatalf("exit code %d, stderr %q; want %d and an error", got.Code, got.Stderr, exit.NotConverged)
 						}
-					} else if got.code != exit.Done || got.stderr != "" {
-						t.Fatalf("exit code %d, stderr %q; want %d and nothing", got.code, got.stderr, exit.Done)
+					} else if got.Code != exit.Done || got.Stderr != "" {
+						t.Fatalf("exit code %d, stderr %q; want %d and nothing", got.Code, got.Stderr, exit.Done)
 					}
 					folder := dialect.folder
 					hasRows := folder == "slim-cp" && !variant.empty && slices.Contains([]string{"node-list", "group-list", "link-list", "link-list-all", "segment-list"}, c.file)
 					if variant.output != "table" && !hasRows { // Only the rows of slim-cp have more than upstream's entries.
 						folder = "documents"
 					}
-					compareGolden(t, filepath.Join("testdata", folder, c.file+variant.suffix), withoutAges(got.stdout))
+					compareGolden(t, filepath.Join("testdata", folder, c.file+variant.suffix), withoutAges(got.Stdout))
 				})
 			}
 		}
@@ -165,7 +165,7 @@ var packageFolder = func() string {
 func TestTableShape(t *testing.T) {
 	isolate(t)
 	got := run(t, Options{Dialect: Slimctl}, "c", "route", "ls", "-a", "--server", serve(t, &stub{}))
-	lines := strings.Split(strings.TrimSuffix(got.stdout, "\n"), "\n")
+	lines := strings.Split(strings.TrimSuffix(got.Stdout, "\n"), "\n")
 	if lines[0] != "Routes: 6 (all statuses)" || lines[1] != "" {
 		t.Fatalf("heading is %q, %q", lines[0], lines[1])
 	}
@@ -225,11 +225,11 @@ func TestNoCommandShowsHiddenCharacters(t *testing.T) {
 	} {
 		arguments := strings.Fields(strings.ReplaceAll(line, "NAME", hidden))
 		got := run(t, Options{}, append(arguments, "--server", address)...)
-		if strings.Contains(got.stdout+got.stderr, "\u202e") {
-			t.Errorf("%s prints %q", line, got.stdout+got.stderr)
+		if strings.Contains(got.Stdout+got.Stderr, "\u202e") {
+			t.Errorf("%s prints %q", line, got.Stdout+got.Stderr)
 		}
-		if !strings.Contains(got.stdout+got.stderr, `\u202e`) && !strings.HasPrefix(line, "explain link") {
-			t.Errorf("%s does not show the name: %q", line, got.stdout+got.stderr)
+		if !strings.Contains(got.Stdout+got.Stderr, `\u202e`) && !strings.HasPrefix(line, "explain link") {
+			t.Errorf("%s does not show the name: %q", line, got.Stdout+got.Stderr)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/rows"
@@ -20,26 +21,26 @@ import (
 type groupTermAndRPCs struct {
 	singular, capitalized, columnHeading, pluralHeading string
 
-	list   unaryMethod[controlplanepb.ListDomainsRequest, controlplanepb.ListDomainsResponse]
-	add    unaryMethod[controlplanepb.AddDomainRequest, controlplanepb.AddDomainResponse]
-	remove unaryMethod[controlplanepb.RemoveDomainRequest, controlplanepb.RemoveDomainResponse]
+	list   client.UnaryMethod[controlplanepb.ListDomainsRequest, controlplanepb.ListDomainsResponse]
+	add    client.UnaryMethod[controlplanepb.AddDomainRequest, controlplanepb.AddDomainResponse]
+	remove client.UnaryMethod[controlplanepb.RemoveDomainRequest, controlplanepb.RemoveDomainResponse]
 }
 
 func groupNoun() groupTermAndRPCs {
 	return groupTermAndRPCs{
 		singular: "group", capitalized: "Group", columnHeading: "GROUP", pluralHeading: "GROUPS",
-		list: API.ListGroups, add: API.AddGroup, remove: API.RemoveGroup,
+		list: client.API.ListGroups, add: client.API.AddGroup, remove: client.API.RemoveGroup,
 	}
 }
 
 func domainNoun() groupTermAndRPCs {
 	return groupTermAndRPCs{
 		singular: "domain", capitalized: "Domain", columnHeading: "DOMAIN", pluralHeading: "DOMAINS",
-		list: API.ListDomains, add: API.AddDomain, remove: API.RemoveDomain,
+		list: client.API.ListDomains, add: client.API.AddDomain, remove: client.API.RemoveDomain,
 	}
 }
 
-func groupCommand(c *Client, printer *output.Printer) *cobra.Command {
+func groupCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	l := newLister(c, printer)
 	list := l.stateCommand("List the groups and their nodes", func(command *cobra.Command) error { return listGroups(l, command) })
 	l.addGroupFlag(list, "only this `group`")
@@ -54,29 +55,29 @@ func groupCommand(c *Client, printer *output.Printer) *cobra.Command {
 	return group
 }
 
-func addGroupCommand(c *Client, printer *output.Printer) *cobra.Command {
+func addGroupCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	var keepOld duration
 	var force bool
 	add := addSecretCommand(c, groupNoun(), func(command *cobra.Command, name, secret string) error {
 		request := &slimcppb.SetSecretRequest{Group: name, Secret: secret, KeepOldNanos: int64(keepOld), Force: force}
 		// Print "set" and not "added": the response does not show whether the group already had a secret.
-		return submitAndPrint(c, printer, command, "add group "+name, request, API.SetSecret, "Secret of group '"+name+"' set", name)
+		return submitAndPrint(c, printer, command, "add group "+name, request, client.API.SetSecret, "Secret of group '"+name+"' set", name)
 	})
 	add.Flags().Var(&keepOld, "keep-old", "let the previous secret stay valid for this long, such as 24h")
 	add.Flags().BoolVar(&force, "force", false, "also end a secret that nodes use, and so their sessions and links")
 	return add
 }
 
-func removeGroup(c *Client, printer *output.Printer, command *cobra.Command, name string) error {
+func removeGroup(c *client.Client, printer *output.Printer, command *cobra.Command, name string) error {
 	request := &slimcppb.RemoveSecretRequest{Group: name}
-	err := submitAndPrint(c, printer, command, "remove group "+name, request, API.RemoveSecret, removedText(groupNoun(), name), name)
+	err := submitAndPrint(c, printer, command, "remove group "+name, request, client.API.RemoveSecret, removedText(groupNoun(), name), name)
 	if _, known := c.Changed(); err == nil && !known {
 		output.Warn(command, `the replica is of an earlier version, which takes any name: check with "group list" that the group is gone`)
 	}
 	return err
 }
 
-func fetchGroups(c *Client, command *cobra.Command, action string, word groupTermAndRPCs) ([]*controlplanepb.DomainEntry, error) {
+func fetchGroups(c *client.Client, command *cobra.Command, action string, word groupTermAndRPCs) ([]*controlplanepb.DomainEntry, error) {
 	answer, err := c.Fetch(command, action, &controlplanepb.ListDomainsRequest{}, word.list)
 	return answer.GetDomains(), err
 }
@@ -91,10 +92,10 @@ const noNodesCell = "(no nodes connected)"
 func listGroups(l *lister, command *cobra.Command) error {
 	var groups []*slimcppb.GroupRow
 	request := &controlplanepb.ListDomainsRequest{}
-	err := l.readRows(command, "list groups", func(ctx context.Context, api API) (err error) {
-		groups, err = receiveAll(api.ListGroupRows(ctx, request))
+	err := l.readRows(command, "list groups", func(ctx context.Context, api client.API) (err error) {
+		groups, err = client.ReceiveAll(api.ListGroupRows(ctx, request))
 		return err
-	}, func(ctx context.Context, api API) error {
+	}, func(ctx context.Context, api client.API) error {
 		answer, err := api.ListGroups(ctx, request)
 		groups = xslices.Map(answer.GetDomains(), func(entry *controlplanepb.DomainEntry) *slimcppb.GroupRow {
 			return &slimcppb.GroupRow{Entry: entry, State: "UNKNOWN", NodeCount: uint32(len(entry.GetNodes()))}

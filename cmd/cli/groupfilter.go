@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -18,7 +19,7 @@ type groupFilter struct {
 	name string // empty for all groups
 }
 
-func (f *groupFilter) define(command *cobra.Command, c *Client, usage string) {
+func (f *groupFilter) define(command *cobra.Command, c *client.Client, usage string) {
 	command.Flags().StringVarP(&f.name, groupFlag, "g", "", usage)
 	cmdline.CompleteFlag(command, groupFlag, completeWith(groupNames(c)))
 }
@@ -35,7 +36,7 @@ func (f *groupFilter) acceptsNode(id string) bool {
 
 // check returns an error if --group names an unknown group: a script must not mistake a misspelled
 // name for a group that has nothing to show.
-func (f *groupFilter) check(command *cobra.Command, c *Client) error {
+func (f *groupFilter) check(command *cobra.Command, c *client.Client) error {
 	if f.name == "" {
 		return nil
 	}

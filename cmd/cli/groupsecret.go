@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/files/input"
@@ -17,7 +18,7 @@ import (
 const secretFileFlag = "secret-file"
 
 // addSecretCommand builds the "add" command of groups or domains. It reads the secret, and passes it to set.
-func addSecretCommand(c *Client, word groupTermAndRPCs, set func(command *cobra.Command, name, secret string) error) *cobra.Command {
+func addSecretCommand(c *client.Client, word groupTermAndRPCs, set func(command *cobra.Command, name, secret string) error) *cobra.Command {
 	var file string
 	short := "Set the registration secret of a " + word.singular
 	add := verbCommand("add NAME [SECRET]", short, func(command *cobra.Command, args []string) error {
@@ -32,7 +33,7 @@ func addSecretCommand(c *Client, word groupTermAndRPCs, set func(command *cobra.
 }
 
 // removeSecretCommand builds the "remove" command of groups or domains.
-func removeSecretCommand(c *Client, word groupTermAndRPCs, run func(*cobra.Command, []string) error) *cobra.Command {
+func removeSecretCommand(c *client.Client, word groupTermAndRPCs, run func(*cobra.Command, []string) error) *cobra.Command {
 	return removeCommand("NAME", "Drop a "+word.singular+"'s registration secret and disconnect its nodes", run, groupNames(c))
 }
 
@@ -42,7 +43,7 @@ func removedText(word groupTermAndRPCs, name string) string {
 }
 
 // readSecret returns the secret from the argument or from the file. No error contains the secret.
-func readSecret(c *Client, command *cobra.Command, args []string, path string) (string, error) {
+func readSecret(c *client.Client, command *cobra.Command, args []string, path string) (string, error) {
 	switch {
 	case len(args) > 0 && path == "":
 		return args[0], nil

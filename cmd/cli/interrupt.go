@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/blocking"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
@@ -14,7 +15,7 @@ import (
 // makeInterruptible wraps a command and its subcommands so that a signal ends them even while they are
 // blocked, and an explicit timeout ends a blocked write of their output. It skips the offline commands,
 // which work on a data directory.
-func makeInterruptible(command *cobra.Command, c *Client, offline []*cobra.Command) {
+func makeInterruptible(command *cobra.Command, c *client.Client, offline []*cobra.Command) {
 	if run := command.RunE; run != nil && !slices.Contains(offline, command) {
 		command.RunE = func(command *cobra.Command, args []string) error {
 			// For a command that runs until it is stopped, the timeout bounds only the first answer.

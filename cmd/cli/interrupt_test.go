@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/blocking"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
@@ -49,9 +50,9 @@ func TestWhichCommandsGiveUpABlockedWrite(t *testing.T) {
 			if c.offline {
 				offline = append(offline, command)
 			}
-			caller := NewClient(slimCPProgram, DefaultServer)
+			caller := client.New(client.SlimCP, client.DefaultServer)
 			caller.AddFlags(command.Flags())
-			must.Succeed(t, command.Flags().Set(timeoutFlag, "1s"))
+			must.Succeed(t, command.Flags().Set(client.TimeoutFlag, "1s"))
 			command.Flags().Bool(watchFlag, c.watch, "")
 			makeInterruptible(command, caller, offline)
 			if c.signal {

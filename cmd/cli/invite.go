@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
@@ -31,7 +32,7 @@ import (
 // the invitation's file may also have line breaks.
 const maxInvitationBytes = 48 << 10
 
-func inviteCommand(c *Client, printer *output.Printer) *cobra.Command {
+func inviteCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	var addresses []string
 	var caFile string
 	var replace bool
@@ -64,7 +65,7 @@ func inviteCommand(c *Client, printer *output.Printer) *cobra.Command {
 // addAddressesAndCAs fills in the addresses and CAs of an invitation. Without --address, both come from
 // the folder that "config generate" wrote for the operator. With --address, the CA is not taken from
 // there, since such an address may lead to a proxy with a public certificate.
-func addAddressesAndCAs(c *Client, command *cobra.Command, line *slimcppb.InvitationLine, addresses []string, caFile string) error {
+func addAddressesAndCAs(c *client.Client, command *cobra.Command, line *slimcppb.InvitationLine, addresses []string, caFile string) error {
 	ctx, cancel := c.FileReadContext(command)
 	defer cancel()
 	trusted, err := c.TrustedCAFile(command)
@@ -127,14 +128,14 @@ func readAuthorities(ctx context.Context, path string) ([][]byte, error) {
 	return xslices.Map(certificates, func(certificate *x509.Certificate) []byte { return certificate.Raw }), err
 }
 
-func invite(c *Client, printer *output.Printer, command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
+func invite(c *client.Client, printer *output.Printer, command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
 	text, err := site.Encode(line)
 	if err != nil || len(text) > maxInvitationBytes {
 		return cmp.Or(err, errors.New("--ca-file has too many certificates for an invitation: give only the CA of the southbound port"))
 	}
 	hash := sha256.Sum256(line.GetCode())
 	request.CodeHash = hash[:]
-	answer, err := c.Submit(command, "invite group "+line.GetGroup(), request, API.Invite)
+	answer, err := c.Submit(command, "invite group "+line.GetGroup(), request, client.API.Invite)
 	if err != nil {
 		return err
 	}
@@ -169,9 +170,9 @@ func invite(c *Client, printer *output.Printer, command *cobra.Command, line *sl
 	}, id)
 }
 
-func invitationCommand(c *Client, printer *output.Printer) *cobra.Command {
+func invitationCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	invitations := func(command *cobra.Command) ([]*slimcppb.Invitation, error) {
-		answer, err := c.Fetch(command, "list invitations", &slimcppb.ListInvitationsRequest{}, API.ListInvitations)
+		answer, err := c.Fetch(command, "list invitations", &slimcppb.ListInvitationsRequest{}, client.API.ListInvitations)
 		return answer.GetInvitations(), err
 	}
 	l := newLister(c, printer)
@@ -196,7 +197,7 @@ func invitationCommand(c *Client, printer *output.Printer) *cobra.Command {
 			if _, err := hex.DecodeString(args[0]); err != nil || len(args[0]) != 12 { // The argument may be the secret invitation itself, which must not reach a log.
 				return exit.UsageErrorf(`ID: accepted are the 12 digits that "slim-cp invitation list" shows`)
 			}
-			return submitAndPrint(c, printer, command, "revoke invitation", &slimcppb.RevokeInvitationRequest{Id: args[0]}, API.RevokeInvitation, "Invitation "+args[0]+" revoked", args[0])
+			return submitAndPrint(c, printer, command, "revoke invitation", &slimcppb.RevokeInvitationRequest{Id: args[0]}, client.API.RevokeInvitation, "Invitation "+args[0]+" revoked", args[0])
 		},
 	})
 }

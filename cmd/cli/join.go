@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/userfile"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
@@ -51,7 +52,7 @@ type groupJoin struct {
 	changed bool
 }
 
-func joinGroupCommand(c *Client) *cobra.Command {
+func joinGroupCommand(c *client.Client) *cobra.Command {
 	var j groupJoin
 	command := &cobra.Command{
 		Use:   "join INVITATION",
@@ -63,7 +64,7 @@ func joinGroupCommand(c *Client) *cobra.Command {
 			"It makes and saves the group's secret first. So if it fails halfway, run it again with the same --dir. That undoes no edit, " +
 			"and keeps the flags of the earlier run unless you give other values.",
 		Args: cmdline.NamedArgs("INVITATION"), ValidArgsFunction: cobra.NoFileCompletions,
-		Annotations: map[string]string{ownAddressAnnotation: ""},
+		Annotations: map[string]string{client.OwnAddressAnnotation: ""},
 		RunE: func(command *cobra.Command, args []string) error {
 			ctx, cancel := c.FileReadContext(command)
 			defer cancel()

@@ -5,12 +5,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-func linkCommand(c *Client, printer *output.Printer) *cobra.Command {
+func linkCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	l := &linkList{lister: newLister(c, printer)}
 	list := l.stateCommand(linkListHelp, l.run)
 	l.filter.define(list, c, slimCPFilterNames)
@@ -20,7 +21,7 @@ func linkCommand(c *Client, printer *output.Printer) *cobra.Command {
 }
 
 // linkNoun builds "link" around a program's own list command. word is the program's term for a group.
-func linkNoun(c *Client, printer *output.Printer, word string, list *cobra.Command) *cobra.Command {
+func linkNoun(c *client.Client, printer *output.Printer, word string, list *cobra.Command) *cobra.Command {
 	var segment string
 	add := verbCommand("add A B", "Link two "+word+"s", func(command *cobra.Command, args []string) error {
 		return addLink(c, printer, command, args[0], args[1], segment)
@@ -42,8 +43,8 @@ func linkNoun(c *Client, printer *output.Printer, word string, list *cobra.Comma
 // defaultSegment is the segment of a link where none is named.
 const defaultSegment = "default"
 
-func addLink(c *Client, printer *output.Printer, command *cobra.Command, a, b, segment string) error {
-	answer, err := c.Submit(command, "add link "+pairText(a, b), &controlplanepb.AddTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}, API.AddTopologyLink)
+func addLink(c *client.Client, printer *output.Printer, command *cobra.Command, a, b, segment string) error {
+	answer, err := c.Submit(command, "add link "+pairText(a, b), &controlplanepb.AddTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}, client.API.AddTopologyLink)
 	if err != nil {
 		return err
 	}
@@ -58,11 +59,11 @@ func addLink(c *Client, printer *output.Printer, command *cobra.Command, a, b, s
 	return printer.Message(command, text+"\n", withChanged(c, answer), pairText(a, b))
 }
 
-func removeLink(c *Client, printer *output.Printer, command *cobra.Command, a, b, segment string) error {
+func removeLink(c *client.Client, printer *output.Printer, command *cobra.Command, a, b, segment string) error {
 	text := fmt.Sprintf("Link %s removed", pairText(a, b))
 	if segment != defaultSegment {
 		text += fmt.Sprintf(" from segment '%s'", segment)
 	}
 	request := &controlplanepb.RemoveTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}
-	return submitAndPrint(c, printer, command, "remove link "+pairText(a, b), request, API.RemoveTopologyLink, text, pairText(a, b))
+	return submitAndPrint(c, printer, command, "remove link "+pairText(a, b), request, client.API.RemoveTopologyLink, text, pairText(a, b))
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/rows"
@@ -47,11 +48,11 @@ func (l *linkList) request() *controlplanepb.LinkListRequest {
 
 func (l *linkList) run(command *cobra.Command) error {
 	var links []*slimcppb.LinkRow
-	err := l.readRows(command, "list links", func(ctx context.Context, api API) (err error) {
-		links, err = receiveAll(api.ListLinkRows(ctx, l.request()))
+	err := l.readRows(command, "list links", func(ctx context.Context, api client.API) (err error) {
+		links, err = client.ReceiveAll(api.ListLinkRows(ctx, l.request()))
 		return err
-	}, func(ctx context.Context, api API) error {
-		entries, err := receiveAll(api.ListLinks(ctx, l.request()))
+	}, func(ctx context.Context, api client.API) error {
+		entries, err := client.ReceiveAll(api.ListLinks(ctx, l.request()))
 		links = xslices.Map(entries, rows.LinkOfEntry)
 		return err
 	})

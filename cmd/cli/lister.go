@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
@@ -16,7 +17,7 @@ import (
 // lister has the flags of one list command, and prints the list as they say. A flag that the command does not
 // define keeps its zero value.
 type lister struct {
-	client  *Client
+	client  *client.Client
 	printer *output.Printer
 	options output.ListOptions // --sort and --watch
 	group   groupFilter
@@ -25,7 +26,7 @@ type lister struct {
 	lacksRows bool
 }
 
-func newLister(c *Client, printer *output.Printer) *lister {
+func newLister(c *client.Client, printer *output.Printer) *lister {
 	return &lister{client: c, printer: printer}
 }
 
@@ -33,7 +34,7 @@ func newLister(c *Client, printer *output.Printer) *lister {
 func (l *lister) stateCommand(short string, run func(*cobra.Command) error) *cobra.Command {
 	command := listCommand(short, run)
 	l.addWatchFlag(command)
-	addStaleFlag(command)
+	client.AddStaleFlag(command)
 	return command
 }
 
@@ -48,8 +49,8 @@ func (l *lister) addSortFlag(command *cobra.Command, list output.Listing) {
 }
 
 // readRows reads a list by RowService, and from a replica that is not upgraded yet by upstream's API.
-func (l *lister) readRows(command *cobra.Command, action string, own, upstream func(context.Context, API) error) error {
-	return l.client.Connect(command, 0, action, func(ctx context.Context, api API) error {
+func (l *lister) readRows(command *cobra.Command, action string, own, upstream func(context.Context, client.API) error) error {
+	return l.client.Connect(command, 0, action, func(ctx context.Context, api client.API) error {
 		err := own(ctx, api)
 		if l.lacksRows = status.Code(err) == codes.Unimplemented; !l.lacksRows {
 			return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
@@ -22,7 +23,7 @@ func checkLevel(level string) error {
 	return nil
 }
 
-func logLevelCommand(c *Client, printer *output.Printer) *cobra.Command {
+func logLevelCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	request := &slimcppb.LogLevelRequest{}
 	command := &cobra.Command{
 		Use:   "log-level [LEVEL]",
@@ -38,7 +39,7 @@ func logLevelCommand(c *Client, printer *output.Printer) *cobra.Command {
 					return err
 				}
 			}
-			answer, err := c.Fetch(command, "log level", request, API.LogLevel)
+			answer, err := c.Fetch(command, "log level", request, client.API.LogLevel)
 			if err != nil {
 				return err
 			}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -22,13 +23,13 @@ import (
 type monitor struct {
 	printer          *output.Printer
 	command          *cobra.Command
-	follower         *streamFollower
+	follower         *client.Follower
 	logsRequest      slimcppb.LogsRequest
 	noLogs, noEvents bool
 	resumeFrom       *slimcppb.WatchResponse // the last response, to resume from; nil starts at the current index
 }
 
-func monitorCommand(c *Client, printer *output.Printer) *cobra.Command {
+func monitorCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	m := &monitor{printer: printer}
 	m.command = &cobra.Command{
 		Use:   "monitor",
@@ -58,13 +59,13 @@ func (m *monitor) run() error {
 	}
 	streams, ctx := errgroup.WithContext(m.command.Context())
 	if !m.noEvents {
-		streams.Go(func() error { return m.follower.follow(ctx, "watch", m.readEvents) })
+		streams.Go(func() error { return m.follower.Follow(ctx, "watch", m.readEvents) })
 	}
 	if !m.noLogs {
 		streams.Go(func() error {
-			err := m.follower.follow(ctx, "read the log", m.readLogs)
+			err := m.follower.Follow(ctx, "read the log", m.readLogs)
 			if status.Code(err) == codes.PermissionDenied && !m.noEvents {
-				m.follower.warn("showing only events: %v", err)
+				m.follower.Warn("showing only events: %v", err)
 				return nil
 			}
 			return err
@@ -73,13 +74,13 @@ func (m *monitor) run() error {
 	return streams.Wait()
 }
 
-// readEvents is the streamReader that prints events, resuming after the last response.
+// readEvents is the client.StreamReader that prints events, resuming after the last response.
 func (m *monitor) readEvents(ctx context.Context, api slimcppb.MonitorServiceClient, opened func()) error {
 	stream, err := api.Watch(ctx, &slimcppb.WatchRequest{Index: m.resumeFrom.GetIndex(), Generation: m.resumeFrom.GetGeneration()})
 	if err != nil {
 		return err
 	}
-	err = receive(stream, func(response *slimcppb.WatchResponse) error {
+	err = client.Receive(stream, func(response *slimcppb.WatchResponse) error {
 		opened()
 		m.resumeFrom = response
 		for _, event := range response.GetEvents() {
@@ -95,23 +96,23 @@ func (m *monitor) readEvents(ctx context.Context, api slimcppb.MonitorServiceCli
 		return nil
 	})
 	if status.Code(err) == codes.OutOfRange {
-		m.follower.warn("some events are missing: the replica no longer has those after index %d", m.resumeFrom.GetIndex())
+		m.follower.Warn("some events are missing: the replica no longer has those after index %d", m.resumeFrom.GetIndex())
 		m.resumeFrom = nil
 		return nil
 	}
 	return err
 }
 
-// readLogs is the streamReader that prints a replica's log lines.
+// readLogs is the client.StreamReader that prints a replica's log lines.
 func (m *monitor) readLogs(ctx context.Context, api slimcppb.MonitorServiceClient, opened func()) error {
 	stream, err := api.Logs(ctx, &m.logsRequest)
 	if err != nil {
 		return err
 	}
-	return receive(stream, func(response *slimcppb.LogsResponse) error {
+	return client.Receive(stream, func(response *slimcppb.LogsResponse) error {
 		opened()
 		if dropped := response.GetDropped(); dropped > 0 {
-			m.follower.warn("%d log lines are missing: they came too fast", dropped)
+			m.follower.Warn("%d log lines are missing: they came too fast", dropped)
 		}
 		if response.GetLine() == "" {
 			return nil

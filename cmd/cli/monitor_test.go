@@ -10,6 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // A watch that falls behind starts again from now. One that is denied ends.
@@ -30,7 +31,7 @@ func TestWatchOutlastsAGapButNotADenial(t *testing.T) {
 			}
 			return status.Error(codes.OutOfRange, "too old")
 		}))
-		wantParts(t, runLine(t, address, line+" --timeout 1m", exit.Failed).stderr, warning, "no watch from index 0")
+		clitest.WantParts(t, runLine(t, address, line+" --timeout 1m", exit.Failed).Stderr, warning, "no watch from index 0")
 	}
 }
 
@@ -40,6 +41,6 @@ func TestBundleRefusesNamesThatLeaveItsFolder(t *testing.T) {
 		return stream.SendMsg(&slimcppb.DiagnosticsResponse{File: "../../.profile", Data: []byte("x")})
 	}))
 	got := runLine(t, address, "debug bundle", exit.Done)
-	wantParts(t, got.stderr, "it sent a file with the name")
-	wantParts(t, got.stdout, "with 3 files") // two of status, and the problems
+	clitest.WantParts(t, got.Stderr, "it sent a file with the name")
+	clitest.WantParts(t, got.Stdout, "with 3 files") // two of status, and the problems
 }

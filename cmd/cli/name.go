@@ -8,12 +8,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func nameCommand(c *Client, printer *output.Printer) *cobra.Command {
+func nameCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	var prefix, nodeID string
 	l := newLister(c, printer)
 	list := l.stateCommand("List the names that applications announce", func(command *cobra.Command) error {
@@ -37,8 +38,8 @@ func nameListing() output.Listing {
 }
 
 // fetchNames fetches all pages of the list of names, or only the first page if the request has a limit.
-func fetchNames(c *Client, command *cobra.Command, request *slimcppb.ListNamesRequest) (names []*slimcppb.NameInfo, err error) {
-	err = c.Connect(command, 0, "list names", func(ctx context.Context, api API) error {
+func fetchNames(c *client.Client, command *cobra.Command, request *slimcppb.ListNamesRequest) (names []*slimcppb.NameInfo, err error) {
+	err = c.Connect(command, 0, "list names", func(ctx context.Context, api client.API) error {
 		for {
 			page, err := api.ListNames(ctx, request)
 			if err != nil {

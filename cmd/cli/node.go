@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/rows"
@@ -22,7 +23,7 @@ import (
 // processes use at once.
 const duplicateKey = "slimcp-duplicate-bin"
 
-func nodeCommand(c *Client, printer *output.Printer) *cobra.Command {
+func nodeCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	l := newLister(c, printer)
 	list := l.stateCommand("List the nodes", func(command *cobra.Command) error { return listNodes(l, command) })
 	l.addGroupFlag(list, "only the nodes of this `group`")
@@ -47,14 +48,14 @@ func nodeListing() output.Listing {
 	}
 }
 
-func fetchNodes(c *Client, command *cobra.Command, action string) ([]*controlplanepb.NodeEntry, error) {
-	return c.FetchAll(command, action, &controlplanepb.NodeListRequest{}, API.ListNodes)
+func fetchNodes(c *client.Client, command *cobra.Command, action string) ([]*controlplanepb.NodeEntry, error) {
+	return c.FetchAll(command, action, &controlplanepb.NodeListRequest{}, client.API.ListNodes)
 }
 
 // nodeRowsOfEntries reads the nodes by upstream's API.
-func nodeRowsOfEntries(ctx context.Context, api API) ([]*slimcppb.NodeRow, error) {
+func nodeRowsOfEntries(ctx context.Context, api client.API) ([]*slimcppb.NodeRow, error) {
 	var trailer metadata.MD
-	entries, err := receiveAll(api.ListNodes(ctx, &controlplanepb.NodeListRequest{}, grpc.Trailer(&trailer)))
+	entries, err := client.ReceiveAll(api.ListNodes(ctx, &controlplanepb.NodeListRequest{}, grpc.Trailer(&trailer)))
 	nodes := xslices.Map(entries, rows.NodeOfEntry)
 	for _, node := range nodes {
 		node.Duplicate = slices.Contains(trailer.Get(duplicateKey), node.GetEntry().GetId())
@@ -70,10 +71,10 @@ func warnOfDuplicate(command *cobra.Command, node *slimcppb.NodeRow) {
 
 func listNodes(l *lister, command *cobra.Command) error {
 	var nodes []*slimcppb.NodeRow
-	err := l.readRows(command, "list nodes", func(ctx context.Context, api API) (err error) {
-		nodes, err = receiveAll(api.ListNodeRows(ctx, &controlplanepb.NodeListRequest{}))
+	err := l.readRows(command, "list nodes", func(ctx context.Context, api client.API) (err error) {
+		nodes, err = client.ReceiveAll(api.ListNodeRows(ctx, &controlplanepb.NodeListRequest{}))
 		return err
-	}, func(ctx context.Context, api API) (err error) {
+	}, func(ctx context.Context, api client.API) (err error) {
 		nodes, err = nodeRowsOfEntries(ctx, api)
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // twoListeners has a node whose first listener is for applications, as in deploy/node/node.yaml.
@@ -21,8 +22,8 @@ func (*twoListeners) ListNodes(_ *controlplanepb.NodeListRequest, stream control
 func TestNodeListShowsTheListenerThatOthersDial(t *testing.T) {
 	isolate(t)
 	server := serve(t, &twoListeners{})
-	wantParts(t, runLine(t, server, "node list", exit.Done).stdout, "hub.example:46359")
-	if got := run(t, Options{Dialect: Slimctl, Server: server}, "controller", "node", "list").stdout; !strings.Contains(got, "127.0.0.1:46357") {
+	clitest.WantParts(t, runLine(t, server, "node list", exit.Done).Stdout, "hub.example:46359")
+	if got := run(t, Options{Dialect: Slimctl, Server: server}, "controller", "node", "list").Stdout; !strings.Contains(got, "127.0.0.1:46357") {
 		t.Errorf("slimctl shows the first listener, as upstream's does:\n%s", got)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
@@ -18,7 +19,7 @@ import (
 const briefItems = 20
 
 // nodeIDCommand makes a command that takes the id of a node.
-func nodeIDCommand(c *Client, verb, short string, run func(*cobra.Command, string) error) *cobra.Command {
+func nodeIDCommand(c *client.Client, verb, short string, run func(*cobra.Command, string) error) *cobra.Command {
 	return verbCommand(verb+" ID", short, func(command *cobra.Command, args []string) error { return run(command, args[0]) }, nodeNames(c))
 }
 
@@ -28,17 +29,17 @@ type nodeReport struct {
 	verbose verboseFlag
 }
 
-func showNodeCommand(c *Client, printer *output.Printer) *cobra.Command {
+func showNodeCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	r := &nodeReport{printer: printer}
 	command := nodeIDCommand(c, "show", "Show a node's replica, endpoints, links, names and last events", func(command *cobra.Command, id string) error {
-		info, err := c.Fetch(command, "show node", &slimcppb.GetNodeRequest{NodeId: id}, API.GetNode)
+		info, err := c.Fetch(command, "show node", &slimcppb.GetNodeRequest{NodeId: id}, client.API.GetNode)
 		if err != nil {
 			return err
 		}
 		return printer.Message(command, r.text(info), info, info.GetNodeId())
 	})
 	r.verbose.define(command, fmt.Sprintf("list more than %d links and names, and the details of findings", briefItems))
-	addStaleFlag(command)
+	client.AddStaleFlag(command)
 	return command
 }
 

@@ -41,20 +41,20 @@ func TestFiltersOfUnknownNodes(t *testing.T) {
 	} {
 		got := run(t, Options{}, append(strings.Fields(c.line), "--server", address)...)
 		if c.unknown == "" {
-			if got.code != exit.Done || got.stderr != "" {
-				t.Errorf("%s: exit code %d, stderr %q", c.line, got.code, got.stderr)
+			if got.Code != exit.Done || got.Stderr != "" {
+				t.Errorf("%s: exit code %d, stderr %q", c.line, got.Code, got.Stderr)
 			}
 			continue
 		}
-		if got.code != exit.Failed || got.stdout != "" {
-			t.Errorf("%s: exit code %d, stdout %q", c.line, got.code, got.stdout)
+		if got.Code != exit.Failed || got.Stdout != "" {
+			t.Errorf("%s: exit code %d, stdout %q", c.line, got.Code, got.Stdout)
 		}
-		checkErrorLine(t, got.stderr, "node "+c.unknown+" not found")
+		checkErrorLine(t, got.Stderr, "node "+c.unknown+" not found")
 	}
 	// Scripts that use upstream's tool know an empty list.
 	got := run(t, Options{Dialect: Slimctl}, "c", "link", "list", "-o", "nobody", "--server", address)
-	if got.code != exit.Done || got.stdout != "Links: 0 (applied only)\n\n" || !strings.HasPrefix(got.stderr, "Warning: list links: node nobody not found") {
-		t.Errorf("slimctl: exit code %d, stdout %q, stderr %q", got.code, got.stdout, got.stderr)
+	if got.Code != exit.Done || got.Stdout != "Links: 0 (applied only)\n\n" || !strings.HasPrefix(got.Stderr, "Warning: list links: node nobody not found") {
+		t.Errorf("slimctl: exit code %d, stdout %q, stderr %q", got.Code, got.Stdout, got.Stderr)
 	}
 }
 
@@ -64,12 +64,12 @@ func TestRemovingAnUnknownGroupWarns(t *testing.T) {
 	isolate(t)
 	address := serve(t, &stub{})
 	got := run(t, Options{Dialect: Slimctl}, "c", "group", "remove", "Alpha", "--server", address)
-	if got.code != exit.Done || got.stderr != "Warning: group 'Alpha' was not there\n" {
-		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
+	if got.Code != exit.Done || got.Stderr != "Warning: group 'Alpha' was not there\n" {
+		t.Errorf("exit code %d, stderr %q", got.Code, got.Stderr)
 	}
 	got = run(t, Options{Dialect: Slimctl}, "c", "domain", "remove", "alpha", "--server", address)
-	if got.code != exit.Done || got.stderr != "" {
-		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
+	if got.Code != exit.Done || got.Stderr != "" {
+		t.Errorf("exit code %d, stderr %q", got.Code, got.Stderr)
 	}
 }
 
@@ -79,11 +79,11 @@ func TestExplainExitCodes(t *testing.T) {
 	address := serve(t, &stub{})
 	for _, format := range []string{"table", "json"} {
 		got := run(t, Options{}, "explain", "route", "org/ns/app", "a", "-o", format, "--server", address)
-		if got.code != exit.NotConverged || got.stdout == "" || got.stderr != "Error: Route to org/ns/app from group a does not work\n" {
-			t.Errorf("exit code %d, stdout %q, stderr %q", got.code, got.stdout, got.stderr)
+		if got.Code != exit.NotConverged || got.Stdout == "" || got.Stderr != "Error: Route to org/ns/app from group a does not work\n" {
+			t.Errorf("exit code %d, stdout %q, stderr %q", got.Code, got.Stdout, got.Stderr)
 		}
-		if got := run(t, Options{}, "explain", "link", "a", "b", "-o", format, "--server", address); got.code != exit.Done || got.stderr != "" {
-			t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
+		if got := run(t, Options{}, "explain", "link", "a", "b", "-o", format, "--server", address); got.Code != exit.Done || got.Stderr != "" {
+			t.Errorf("exit code %d, stderr %q", got.Code, got.Stderr)
 		}
 	}
 }

@@ -16,25 +16,17 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // runLine runs a command line of slim-cp against a server, and wants an exit code.
-func runLine(t *testing.T, server, line string, code int) outcome {
+func runLine(t *testing.T, server, line string, code int) clitest.Outcome {
 	t.Helper()
 	got := run(t, Options{Server: server}, strings.Fields(line)...)
-	if got.code != code {
-		t.Errorf("%s: exit code %d, want %d: %s", line, got.code, code, got.stderr)
+	if got.Code != code {
+		t.Errorf("%s: exit code %d, want %d: %s", line, got.Code, code, got.Stderr)
 	}
 	return got
-}
-
-func wantParts(t *testing.T, text string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			t.Errorf("no %q in %q", part, text)
-		}
-	}
 }
 
 func TestNamesAreSelectedAndSorted(t *testing.T) {
@@ -59,26 +51,26 @@ func TestNamesAreSelectedAndSorted(t *testing.T) {
 		"cluster demote cp-3":                  "cp-3",
 		"status":                               "",
 	} {
-		if got := runLine(t, address, line+" -o name", exit.Done).stdout; strings.ReplaceAll(strings.TrimSpace(got), "\n", " ") != want {
+		if got := runLine(t, address, line+" -o name", exit.Done).Stdout; strings.ReplaceAll(strings.TrimSpace(got), "\n", " ") != want {
 			t.Errorf("%s: %q, want %q", line, got, want)
 		}
 	}
 	for _, line := range []string{"node list", "link list", "route list", "group list", "segment list", "status"} {
-		checkErrorLine(t, runLine(t, address, line+" -g alph", exit.Failed).stderr, "group alph not found; did you mean alpha?")
+		checkErrorLine(t, runLine(t, address, line+" -g alph", exit.Failed).Stderr, "group alph not found; did you mean alpha?")
 	}
-	checkErrorLine(t, runLine(t, address, "node list --sort age", exit.Usage).stderr, `"age"`, "node_id, group")
-	if got := runLine(t, address, "group list --sort -group -o json", exit.Done).stdout; strings.Index(got, "delta") > strings.Index(got, "alpha") {
+	checkErrorLine(t, runLine(t, address, "node list --sort age", exit.Usage).Stderr, `"age"`, "node_id, group")
+	if got := runLine(t, address, "group list --sort -group -o json", exit.Done).Stdout; strings.Index(got, "delta") > strings.Index(got, "alpha") {
 		t.Errorf("the document is not sorted:\n%s", got)
 	}
-	wantParts(t, runLine(t, address, "link list -a -o wide", exit.Done).stdout, "MESSAGE", "refused", "2026-09-21T")
+	clitest.WantParts(t, runLine(t, address, "link list -a -o wide", exit.Done).Stdout, "MESSAGE", "refused", "2026-09-21T")
 }
 
 func TestDocumentsArePlain(t *testing.T) {
 	isolate(t)
 	address := serve(t, &auditor{})
-	wantParts(t, runLine(t, address, "route list -o json", exit.Done).stdout,
+	clitest.WantParts(t, runLine(t, address, "route list -o json", exit.Done).Stdout,
 		`"last_updated": 1790000000`, `"status": "APPLIED"`, `"name": "org/ns/app/01234567-89ab-cdef-fedc-ba9876543210"`)
-	wantParts(t, runLine(t, address, "audit list -o yaml", exit.Done).stdout, "time_unix_nanos: 2000000000000000000\n")
+	clitest.WantParts(t, runLine(t, address, "audit list -o yaml", exit.Done).Stdout, "time_unix_nanos: 2000000000000000000\n")
 }
 
 // crowded is a large fleet with which everything is wrong.
@@ -120,26 +112,26 @@ func TestStatusGroupsEqualCauses(t *testing.T) {
 	isolate(t)
 	address := serve(t, &crowded{})
 	got := runLine(t, address, "status", exit.NotConverged)
-	if lines := strings.Count(got.stdout+got.stderr, "\n"); lines >= 30 {
-		t.Errorf("%d lines:\n%s", lines, got.stdout)
+	if lines := strings.Count(got.Stdout+got.Stderr, "\n"); lines >= 30 {
+		t.Errorf("%d lines:\n%s", lines, got.Stdout)
 	}
-	wantParts(t, got.stdout, "  broken [NODE_SILENT]\n  broken [NODE_SILENT]\n", "  17 like this: broken [LINK_FAILED]\n", "--verbose")
-	if all := runLine(t, address, "status -v", exit.NotConverged).stdout; strings.Count(all, "  broken [LINK_FAILED]\n") != 17 {
+	clitest.WantParts(t, got.Stdout, "  broken [NODE_SILENT]\n  broken [NODE_SILENT]\n", "  17 like this: broken [LINK_FAILED]\n", "--verbose")
+	if all := runLine(t, address, "status -v", exit.NotConverged).Stdout; strings.Count(all, "  broken [LINK_FAILED]\n") != 17 {
 		t.Errorf("--verbose:\n%s", all)
 	}
-	wantParts(t, runLine(t, address, "status -o yaml", exit.NotConverged).stdout, "reason: LINK_FAILED\n", "count: 17\n")
-	wantParts(t, runLine(t, address, "status -o name", exit.NotConverged).stdout, "\nLINK_FAILED\n")
+	clitest.WantParts(t, runLine(t, address, "status -o yaml", exit.NotConverged).Stdout, "reason: LINK_FAILED\n", "count: 17\n")
+	clitest.WantParts(t, runLine(t, address, "status -o name", exit.NotConverged).Stdout, "\nLINK_FAILED\n")
 }
 
 func TestListsAreSummarised(t *testing.T) {
 	isolate(t)
 	address := serve(t, &crowded{})
-	wantParts(t, runLine(t, address, "group list", exit.Done).stdout, "g100/node-2 and 97 more")
-	all := runLine(t, address, "group list --verbose --sort group", exit.Done).stdout
+	clitest.WantParts(t, runLine(t, address, "group list", exit.Done).Stdout, "g100/node-2 and 97 more")
+	all := runLine(t, address, "group list --verbose --sort group", exit.Done).Stdout
 	if strings.Count(all, "/node-") != 120 || widestLine(all) > 100 || strings.LastIndex(all, "g20") > strings.Index(all, "g100") {
 		t.Errorf("want all nodes in short lines, those of g20 first:\n%s", all)
 	}
-	upstream := run(t, Options{Dialect: Slimctl, Server: address}, "c", "group", "list").stdout
+	upstream := run(t, Options{Dialect: Slimctl, Server: address}, "c", "group", "list").Stdout
 	if strings.Count(upstream, "/node-") != 120 || strings.Count(upstream, "\n") != 6 {
 		t.Errorf("slimctl does not have one complete line for each group:\n%s", upstream)
 	}
@@ -154,12 +146,12 @@ func TestLongValuesAreShortened(t *testing.T) {
 	long := "begin" + strings.Repeat("é", 240) + "end"
 	address := serve(t, &hostile{name: long})
 	for _, line := range []string{"node list", "link list -a", "route list -a", "route list -n a", "group list", "segment list"} {
-		table := runLine(t, address, line, exit.Done).stdout
+		table := runLine(t, address, line, exit.Done).Stdout
 		if widestLine(table) > 100 {
 			t.Errorf("%s: a line has %d columns", line, widestLine(table))
 		}
-		wantParts(t, table, "beginé", "é…é", "éend", "-o wide")
-		wantParts(t, runLine(t, address, line+" -o wide", exit.Done).stdout, long)
+		clitest.WantParts(t, table, "beginé", "é…é", "éend", "-o wide")
+		clitest.WantParts(t, runLine(t, address, line+" -o wide", exit.Done).Stdout, long)
 	}
 }
 
@@ -168,9 +160,9 @@ func TestNodeListWarnsOfDuplicateIDs(t *testing.T) {
 	server := &crowded{}
 	server.earlier = true // Only upstream's list has the ids in its trailer.
 	got := runLine(t, serve(t, server), "node list -o json", exit.Done)
-	wantParts(t, got.stderr, `Warning: two processes use the id gamma/g\x1b;`)
-	if !json.Valid([]byte(got.stdout)) {
-		t.Errorf("the warning spoils the document:\n%s", got.stdout)
+	clitest.WantParts(t, got.Stderr, `Warning: two processes use the id gamma/g\x1b;`)
+	if !json.Valid([]byte(got.Stdout)) {
+		t.Errorf("the warning spoils the document:\n%s", got.Stdout)
 	}
 }
 
@@ -194,8 +186,8 @@ func TestCompletion(t *testing.T) {
 		"segment remove --server " + serve(t, &hostile{name: "$(reboot)"}) + " ": "",
 	} {
 		got := run(t, Options{}, strings.Split("__complete "+line, " ")...)
-		if !slices.Equal(strings.Fields(got.stdout), strings.Fields(want+" :4")) { // 4: no files
-			t.Errorf("%q is completed by %q, want %q", line, got.stdout, want)
+		if !slices.Equal(strings.Fields(got.Stdout), strings.Fields(want+" :4")) { // 4: no files
+			t.Errorf("%q is completed by %q, want %q", line, got.Stdout, want)
 		}
 	}
 }

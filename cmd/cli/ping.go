@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
@@ -20,12 +21,12 @@ const pingTimeout = 30 * time.Second
 
 // pinger is "ping".
 type pinger struct {
-	client  *Client
+	client  *client.Client
 	printer *output.Printer
 	verbose verboseFlag
 }
 
-func pingCommand(c *Client, printer *output.Printer) *cobra.Command {
+func pingCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	p := &pinger{client: c, printer: printer}
 	var names []string
 	request := &slimcppb.PingRequest{}
@@ -55,7 +56,7 @@ func pingCommand(c *Client, printer *output.Printer) *cobra.Command {
 
 func (p *pinger) run(command *cobra.Command, request *slimcppb.PingRequest) error {
 	var answer *slimcppb.PingResponse
-	err := p.client.Connect(command, pingTimeout, "ping", func(ctx context.Context, api API) (err error) {
+	err := p.client.Connect(command, pingTimeout, "ping", func(ctx context.Context, api client.API) (err error) {
 		answer, err = api.Ping(ctx, request)
 		return err
 	})

@@ -20,8 +20,8 @@ func TestProtoJSON(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := run(t, Options{}, append(strings.Fields(line), "--server", serve(t, &stub{}), "-o", "protojson")...)
-		if got.stdout != string(want) {
-			t.Errorf("%s prints\n%s%s\nwant\n%s", line, got.stdout, got.stderr, want)
+		if got.Stdout != string(want) {
+			t.Errorf("%s prints\n%s%s\nwant\n%s", line, got.Stdout, got.Stderr, want)
 		}
 	}
 }

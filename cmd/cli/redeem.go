@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
@@ -34,7 +35,7 @@ func (j *groupJoin) redeem(ctx context.Context, line *slimcppb.InvitationLine) (
 	}
 	j.response, j.dialRoute = last.Answer, last.Route
 	// Give only the reason: the client's hints are about flags that this command does not use.
-	failed := "redeem the invitation at " + last.Address + ": " + FailureReason(err, limit)
+	failed := "redeem the invitation at " + last.Address + ": " + client.FailureReason(err, limit)
 	switch status.Code(err) {
 	case codes.OK:
 		return false, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // refusing is a control plane with one announcement that a rule refuses, and a route that failed.
@@ -35,10 +36,10 @@ func (*refusing) ListNames(context.Context, *slimcppb.ListNamesRequest) (*slimcp
 func TestListsShowRefusedAnnouncements(t *testing.T) {
 	isolate(t)
 	server := serve(t, &refusing{})
-	routes := runLine(t, server, "route list", exit.Done).stdout
-	wantParts(t, routes, "Routes: 0 applied, and 1 refused announcement(s); --all also shows 1 failed\n", "org/ns/stolen", "FAILED")
+	routes := runLine(t, server, "route list", exit.Done).Stdout
+	clitest.WantParts(t, routes, "Routes: 0 applied, and 1 refused announcement(s); --all also shows 1 failed\n", "org/ns/stolen", "FAILED")
 	if strings.Contains(routes, "broken") {
 		t.Errorf("a failed route is shown without --all:\n%s", routes)
 	}
-	wantParts(t, runLine(t, server, "name list", exit.Done).stdout, "RULE", "org/ns/*", `org/ns/stolen: group c\x1b may not`)
+	clitest.WantParts(t, runLine(t, server, "name list", exit.Done).Stdout, "RULE", "org/ns/*", `org/ns/stolen: group c\x1b may not`)
 }

@@ -32,8 +32,8 @@ func TestRemoveSendsTheID(t *testing.T) {
 				return handler(ctx, request)
 			}))
 			got := run(t, Options{}, "cluster", "remove", given, "--server", address)
-			if got.code != exit.Done || !slices.Equal(asked, []string{want, want}) {
-				t.Errorf("exit code %d after %q, want %s: %s", got.code, asked, want, got.stderr)
+			if got.Code != exit.Done || !slices.Equal(asked, []string{want, want}) {
+				t.Errorf("exit code %d after %q, want %s: %s", got.Code, asked, want, got.Stderr)
 			}
 		})
 	}
@@ -49,7 +49,7 @@ func TestUnknownRemovalNamesTheID(t *testing.T) {
 		return handler(ctx, request)
 	}))
 	got := run(t, Options{}, "cluster", "remove", "cp-3", "--server", address)
-	if got.code != exit.UnknownOutcome || !strings.Contains(got.stderr, "cp-3-00000003") {
-		t.Errorf("exit code %d: %s", got.code, got.stderr)
+	if got.Code != exit.UnknownOutcome || !strings.Contains(got.Stderr, "cp-3-00000003") {
+		t.Errorf("exit code %d: %s", got.Code, got.Stderr)
 	}
 }

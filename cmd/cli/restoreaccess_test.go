@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // guardedFleet has a guard, which savedState lacks.
@@ -34,23 +35,23 @@ func (g guardedFleet) GetFleetConfig(context.Context, *slimcppb.GetFleetConfigRe
 
 func TestRestoreWarnsOfALostGuard(t *testing.T) {
 	isolate(t)
-	writeFile(t, "saved", string(savedState(t)))
+	clitest.WriteFile(t, "saved", string(savedState(t)))
 	for warning, readError := range map[string]error{
 		"the restore changes the guard":                                    nil,
 		"puts back the snapshot's settings; if you need later ones, apply": nil,
 		"may differ from the snapshot's":                                   status.Error(codes.Internal, "broken"),
 	} {
 		server := serve(t, guardedFleet{&stub{}, readError})
-		wantParts(t, runLine(t, server, "snapshot restore saved --force", exit.Done).stderr, warning, "slim-cp topology apply")
+		clitest.WantParts(t, runLine(t, server, "snapshot restore saved --force", exit.Done).Stderr, warning, "slim-cp topology apply")
 	}
 }
 
 func TestDryRunPredictsThatALostGuardNeedsForce(t *testing.T) {
 	isolate(t)
-	writeFile(t, "saved", string(savedState(t)))
+	clitest.WriteFile(t, "saved", string(savedState(t)))
 	server := serve(t, &stub{snapshot: stateOf(t, "c1", fleetWithGuard())})
-	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run", exit.Failed).stderr, "needs --force", "removes the guard")
-	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run --force", exit.Done).stderr, "removes the guard", "slim-cp topology apply")
+	clitest.WantParts(t, runLine(t, server, "snapshot restore saved --dry-run", exit.Failed).Stderr, "needs --force", "removes the guard")
+	clitest.WantParts(t, runLine(t, server, "snapshot restore saved --dry-run --force", exit.Done).Stderr, "removes the guard", "slim-cp topology apply")
 }
 
 func TestSaveReplacesTheSnapshotOfAnotherClusterOnlyWithForce(t *testing.T) {
@@ -63,8 +64,8 @@ func TestSaveReplacesTheSnapshotOfAnotherClusterOnlyWithForce(t *testing.T) {
 			t.Errorf("the file has other content: %v", err)
 		}
 	}
-	writeFile(t, "saved", string(other))
-	wantParts(t, runLine(t, server, "snapshot save saved", exit.Failed).stderr, "other", "--force")
+	clitest.WriteFile(t, "saved", string(other))
+	clitest.WantParts(t, runLine(t, server, "snapshot save saved", exit.Failed).Stderr, "other", "--force")
 	wantFile(other)
 	runLine(t, server, "snapshot save saved --force", exit.Done)
 	wantFile(own)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	"github.com/slim-cp/slim-cp/northbound/rows"
@@ -58,9 +59,9 @@ func (r *snapshotRestore) preview(command *cobra.Command, file checkedSnapshot) 
 }
 
 // fetchState returns a copy of the cluster's state.
-func fetchState(c *Client, command *cobra.Command, action string) (*fsm.View, error) {
+func fetchState(c *client.Client, command *cobra.Command, action string) (*fsm.View, error) {
 	var content bytes.Buffer
-	err := c.Connect(command, defaultLongWait, action, func(ctx context.Context, api API) error {
+	err := c.Connect(command, defaultLongWait, action, func(ctx context.Context, api client.API) error {
 		stream, err := api.SaveSnapshot(ctx, &slimcppb.SaveSnapshotRequest{})
 		if err != nil {
 			return err

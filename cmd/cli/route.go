@@ -3,6 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
@@ -17,13 +18,13 @@ const everyNode = "*"
 // nodeIDFlag is the flag that selects a node whose own tables are queried.
 const nodeIDFlag = "node-id"
 
-func routeCommand(c *Client, printer *output.Printer) *cobra.Command {
+func routeCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	l := &routeList{lister: newLister(c, printer), showsRefused: true}
 	list := l.command(slimCPFilterNames, l.run)
 	l.addGroupFlag(list, "only the routes that this `group` has, and the names that it announces")
 	l.addSortFlag(list, routeListing())
 	l.addWatchFlag(list)
-	addStaleFlag(list)
+	client.AddStaleFlag(list)
 	return routeNoun(list)
 }
 
@@ -64,7 +65,7 @@ func (l *routeList) command(names filterNames, listAll func(*cobra.Command) erro
 // listNodeRoutes prints one row per route and connection; the heading counts
 // routes.
 func listNodeRoutes(l *lister, command *cobra.Command, nodeID string) error {
-	answer, err := l.client.Fetch(command, "list routes of "+nodeID, &controlplanepb.Node{Id: nodeID}, API.ListNodeRoutes)
+	answer, err := l.client.Fetch(command, "list routes of "+nodeID, &controlplanepb.Node{Id: nodeID}, client.API.ListNodeRoutes)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -41,15 +42,15 @@ func (l *routeList) run(command *cobra.Command) error {
 	}
 	var routes *routeRows
 	// Each attempt begins anew, since a replica may fail in the middle of the list.
-	err := l.readRows(command, "list routes", func(ctx context.Context, api API) error {
+	err := l.readRows(command, "list routes", func(ctx context.Context, api client.API) error {
 		routes = l.newRows(command)
 		stream, err := api.ListRoutePages(ctx, l.request())
-		return receiveEach(stream, err, func(page *slimcppb.RoutePage) {
+		return client.ReceiveEach(stream, err, func(page *slimcppb.RoutePage) {
 			for _, route := range page.GetEntries() {
 				routes.add(route)
 			}
 		})
-	}, func(ctx context.Context, api API) error {
+	}, func(ctx context.Context, api client.API) error {
 		routes = l.newRows(command)
 		return routes.addEntries(ctx, api)
 	})
@@ -78,9 +79,9 @@ func (l *routeList) newRows(command *cobra.Command) *routeRows {
 }
 
 // addEntries reads the routes by upstream's API.
-func (r *routeRows) addEntries(ctx context.Context, api API) error {
+func (r *routeRows) addEntries(ctx context.Context, api client.API) error {
 	stream, err := api.ListRoutes(ctx, r.list.request())
-	return receiveEach(stream, err, r.add)
+	return client.ReceiveEach(stream, err, r.add)
 }
 
 func (r *routeRows) add(route *controlplanepb.RouteEntry) {

@@ -28,10 +28,10 @@ func TestAListThatBreaksOffPrintsNothingOfIt(t *testing.T) {
 	isolate(t)
 	broken, whole := serve(t, &breakingStub{}), serve(t, &stub{})
 	for _, f := range output.Formats() {
-		if got := runLine(t, broken, "route list -o "+f, exit.Failed).stdout; got != "" {
+		if got := runLine(t, broken, "route list -o "+f, exit.Failed).Stdout; got != "" {
 			t.Errorf("-o %s prints %.80q", f, got)
 		}
-		if got, want := runLine(t, broken+","+whole, "route list -o "+f, exit.Done).stdout, runLine(t, whole, "route list -o "+f, exit.Done).stdout; got != want {
+		if got, want := runLine(t, broken+","+whole, "route list -o "+f, exit.Done).Stdout, runLine(t, whole, "route list -o "+f, exit.Done).Stdout; got != want {
 			t.Errorf("-o %s prints %.200q after a failover, want %.200q", f, got, want)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // rowStub has rows in many states.
@@ -74,7 +75,7 @@ func TestListsShowTheirRows(t *testing.T) {
 		"link list -o name --all --group hub":   {"plain idle new busy"},
 	} {
 		got := runLine(t, server, line, exit.Done)
-		wantParts(t, strings.Join(strings.Fields(got.stdout+got.stderr), " "), want...)
+		clitest.WantParts(t, strings.Join(strings.Fields(got.Stdout+got.Stderr), " "), want...)
 	}
 }
 
@@ -83,10 +84,10 @@ func TestSlimctlAndProtoJSONHaveOnlyUpstreamsFields(t *testing.T) {
 	isolate(t)
 	server := serve(t, &rowStub{})
 	for _, noun := range []string{"node", "group", "link"} {
-		for _, got := range []outcome{
+		for _, got := range []clitest.Outcome{
 			runLine(t, server, noun+" list -o protojson", exit.Done), run(t, Options{Dialect: Slimctl, Server: server}, "controller", noun, "list", "--output", "json"),
 		} {
-			if got.stdout == "" || strings.Contains(got.stdout, `"state"`) {
+			if got.Stdout == "" || strings.Contains(got.Stdout, `"state"`) {
 				t.Errorf("%s: %+v", noun, got)
 			}
 		}

@@ -6,12 +6,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-func segmentCommand(c *Client, printer *output.Printer) *cobra.Command {
+func segmentCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	l := &segmentList{lister: newLister(c, printer), word: groupNoun(), hasCountKeys: true}
 	list := l.stateCommand("List the segments", l.run)
 	l.addGroupFlag(list, "only the segments with this `group`, and in them only its links")
@@ -21,16 +22,16 @@ func segmentCommand(c *Client, printer *output.Printer) *cobra.Command {
 }
 
 // segmentNoun builds "segment" around a program's own list command.
-func segmentNoun(c *Client, printer *output.Printer, word groupTermAndRPCs, list *cobra.Command) *cobra.Command {
+func segmentNoun(c *client.Client, printer *output.Printer, word groupTermAndRPCs, list *cobra.Command) *cobra.Command {
 	add := verbCommand("add NAME", "Add a segment", func(command *cobra.Command, args []string) error {
 		name := args[0]
 		request := &controlplanepb.AddSegmentRequest{Name: name}
-		return submitAndPrint(c, printer, command, "add segment "+name, request, API.AddSegment, "Segment '"+name+"' added", name)
+		return submitAndPrint(c, printer, command, "add segment "+name, request, client.API.AddSegment, "Segment '"+name+"' added", name)
 	})
 	remove := removeCommand("NAME", "Remove a segment with its links", func(command *cobra.Command, args []string) error {
 		name := args[0]
 		request := &controlplanepb.RemoveSegmentRequest{Name: name}
-		return submitAndPrint(c, printer, command, "remove segment "+name, request, API.RemoveSegment, "Segment '"+name+"' removed", name)
+		return submitAndPrint(c, printer, command, "remove segment "+name, request, client.API.RemoveSegment, "Segment '"+name+"' removed", name)
 	}, segmentNames(c))
 	return nounCommand(&cobra.Command{
 		Use:   "segment",
@@ -38,8 +39,8 @@ func segmentNoun(c *Client, printer *output.Printer, word groupTermAndRPCs, list
 	}, list, add, remove)
 }
 
-func fetchSegments(c *Client, command *cobra.Command) ([]*controlplanepb.SegmentEntry, error) {
-	answer, err := c.Fetch(command, "list segments", &controlplanepb.SegmentListRequest{}, API.ListSegments)
+func fetchSegments(c *client.Client, command *cobra.Command) ([]*controlplanepb.SegmentEntry, error) {
+	answer, err := c.Fetch(command, "list segments", &controlplanepb.SegmentListRequest{}, client.API.ListSegments)
 	return answer.GetSegments(), err
 }
 

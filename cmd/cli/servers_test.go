@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -18,8 +17,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/northbound"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
@@ -42,7 +43,7 @@ func silentAddress(t *testing.T) string {
 
 func noLeader(t *testing.T) string {
 	t.Helper()
-	refusal := must.Value(status.New(codes.Unavailable, "no leader").WithDetails(&errdetails.ErrorInfo{Reason: noLeaderReason}))
+	refusal := must.Value(status.New(codes.Unavailable, "no leader").WithDetails(&errdetails.ErrorInfo{Reason: northbound.ReasonNoLeader}))
 	return serve(t, &stub{fail: refusal.Err()})
 }
 
@@ -93,8 +94,8 @@ func TestServersAreAskedRoundRobin(t *testing.T) {
 				if strings.HasPrefix(line, "status") {
 					calls += notesCall
 				}
-				if got.code != exit.Done || got.stderr != "" || second.calls() != calls || third.calls() != 0 {
-					t.Errorf("exit code %d, stderr %q, %d and %d calls", got.code, got.stderr, second.calls(), third.calls())
+				if got.Code != exit.Done || got.Stderr != "" || second.calls() != calls || third.calls() != 0 {
+					t.Errorf("exit code %d, stderr %q, %d and %d calls", got.Code, got.Stderr, second.calls(), third.calls())
 				}
 			})
 		}
@@ -106,8 +107,8 @@ func TestAWaitStaysWithWhoAnswers(t *testing.T) {
 	isolate(t)
 	first, second := &stub{fail: status.Error(codes.Unavailable, "no leader")}, &stub{unconverged: 2}
 	got := run(t, Options{}, "status", "--wait", "--server", serve(t, first)+","+serve(t, second))
-	if got.code != exit.Done || first.calls() != 1 || second.calls() != 3+notesCall {
-		t.Errorf("exit code %d, %d and %d calls", got.code, first.calls(), second.calls())
+	if got.Code != exit.Done || first.calls() != 1 || second.calls() != 3+notesCall {
+		t.Errorf("exit code %d, %d and %d calls", got.Code, first.calls(), second.calls())
 	}
 }
 
@@ -117,48 +118,28 @@ func TestServersInEnvironmentAndFile(t *testing.T) {
 	server := &stub{}
 	list := deadAddress(t) + "," + serve(t, server)
 	t.Setenv("SLIM_CP_SERVER", list)
-	if got := run(t, Options{}, "node", "list"); got.code != exit.Done {
-		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
+	if got := run(t, Options{}, "node", "list"); got.Code != exit.Done {
+		t.Errorf("exit code %d, stderr %q", got.Code, got.Stderr)
 	}
 	t.Setenv("SLIMCTL_COMMON_OPTS_SERVER", list)
-	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.code != exit.Done {
-		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
+	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.Code != exit.Done {
+		t.Errorf("exit code %d, stderr %q", got.Code, got.Stderr)
 	}
 	t.Setenv("SLIMCTL_COMMON_OPTS_SERVER", "")
-	writeFile(t, "config.yaml", "{endpoint: '"+list+"', tls: {insecure: true}}")
-	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.code != exit.Done {
-		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
+	clitest.WriteFile(t, "config.yaml", "{endpoint: '"+list+"', tls: {insecure: true}}")
+	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.Code != exit.Done {
+		t.Errorf("exit code %d, stderr %q", got.Code, got.Stderr)
 	}
 	if server.calls() != 3 {
 		t.Errorf("%d calls", server.calls())
 	}
 }
 
-// Each of several has its own scheme.
-func TestSeveralSchemes(t *testing.T) {
-	isolate(t)
-	got, err := resolveAll(t, "--server a:1,https://b:2,http://c,unix:///d.sock")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var shown []string
-	for _, each := range got {
-		text := each.Address
-		if each.TLS != nil {
-			text += " TLS"
-		}
-		shown = append(shown, text)
-	}
-	if want := []string{"a:1", "b:2 TLS", "c:80", "unix:///d.sock"}; !slices.Equal(shown, want) {
-		t.Errorf("endpoints %q, want %q", shown, want)
-	}
-}
-
 func TestUnixSocket(t *testing.T) {
 	isolate(t)
 	server := &stub{}
-	if got := run(t, Options{}, "node", "list", "--server", serveUnix(t, server)); got.code != exit.Done || server.calls() != 1 {
-		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
+	if got := run(t, Options{}, "node", "list", "--server", serveUnix(t, server)); got.Code != exit.Done || server.calls() != 1 {
+		t.Errorf("exit code %d, stderr %q", got.Code, got.Stderr)
 	}
 }
 
@@ -168,10 +149,10 @@ func TestARefusalIsAnAnswer(t *testing.T) {
 	first := serve(t, &stub{fail: status.Error(codes.NotFound, "no such thing")})
 	second := &stub{}
 	got := run(t, Options{}, "node", "list", "--server", first+","+serve(t, second))
-	if got.code != exit.Failed || second.calls() != 0 {
-		t.Errorf("exit code %d, %d calls", got.code, second.calls())
+	if got.Code != exit.Failed || second.calls() != 0 {
+		t.Errorf("exit code %d, %d calls", got.Code, second.calls())
 	}
-	checkErrorLine(t, got.stderr, "list nodes at "+first+": NOT_FOUND: no such thing\n")
+	checkErrorLine(t, got.Stderr, "list nodes at "+first+": NOT_FOUND: no such thing\n")
 }
 
 // When nobody answers the error names all, and says why.
@@ -179,10 +160,10 @@ func TestNoServerIsAvailable(t *testing.T) {
 	isolate(t)
 	dead, leaderless := deadAddress(t), noLeader(t)
 	got := run(t, Options{}, "node", "list", "--server", dead+","+leaderless)
-	if got.code != exit.Failed {
-		t.Errorf("exit code %d", got.code)
+	if got.Code != exit.Failed {
+		t.Errorf("exit code %d", got.Code)
 	}
-	checkErrorLine(t, got.stderr, "list nodes at "+dead+": UNAVAILABLE", "refused", " at "+leaderless+": UNAVAILABLE: no leader; with --stale this command needs no leader\n")
+	checkErrorLine(t, got.Stderr, "list nodes at "+dead+": UNAVAILABLE", "refused", " at "+leaderless+": UNAVAILABLE: no leader; with --stale this command needs no leader\n")
 }
 
 // A change that the first one may have made goes to the next one under the same id, so
@@ -195,15 +176,15 @@ func TestAChangeKeepsItsID(t *testing.T) {
 		incoming, _ := metadata.FromIncomingContext(ctx)
 		mu.Lock()
 		defer mu.Unlock()
-		for _, id := range incoming.Get(requestIDKey) {
+		for _, id := range incoming.Get(northbound.RequestIDKey) {
 			ids[id] = true
 		}
 		return handle(ctx, request)
 	})
 	first, second := &stub{fail: status.Error(codes.Unavailable, "no leader")}, &stub{}
 	got := run(t, Options{}, "segment", "add", "x", "--server", serve(t, first, note)+","+serve(t, second, note))
-	if got.code != exit.Done || first.calls() == 0 || second.calls() != 1 || len(ids) != 1 {
-		t.Errorf("exit code %d, stderr %q, %d and %d calls under the ids %v", got.code, got.stderr, first.calls(), second.calls(), ids)
+	if got.Code != exit.Done || first.calls() == 0 || second.calls() != 1 || len(ids) != 1 {
+		t.Errorf("exit code %d, stderr %q, %d and %d calls under the ids %v", got.Code, got.Stderr, first.calls(), second.calls(), ids)
 	}
 }
 
@@ -215,23 +196,23 @@ func TestAChangeThatIsLeftOpenStaysOpen(t *testing.T) {
 	address, stop := serveUntil(t, server)
 	server.during = func() { go stop() }
 	got := run(t, Options{}, "segment", "add", "x", "--server", address+","+noLeader(t))
-	if got.code != exit.UnknownOutcome {
-		t.Errorf("exit code %d, stderr %q", got.code, got.stderr)
+	if got.Code != exit.UnknownOutcome {
+		t.Errorf("exit code %d, stderr %q", got.Code, got.Stderr)
 	}
 }
 
 // A restore that has begun at one replica is not begun at another one.
 func TestARestoreIsSentOnce(t *testing.T) {
 	isolate(t)
-	writeFile(t, "state", string(savedState(t)))
+	clitest.WriteFile(t, "state", string(savedState(t)))
 	first, second := &stub{fail: status.Error(codes.Unavailable, "no leader")}, &stub{}
 	got := run(t, Options{}, "snapshot", "restore", "state", "--server", serve(t, first)+","+serve(t, second))
-	if got.code == exit.Done || second.calls() != 0 {
-		t.Errorf("exit code %d, stderr %q, %d calls", got.code, got.stderr, second.calls())
+	if got.Code == exit.Done || second.calls() != 0 {
+		t.Errorf("exit code %d, stderr %q, %d calls", got.Code, got.Stderr, second.calls())
 	}
 	got = run(t, Options{}, "snapshot", "restore", "state", "--server", deadAddress(t)+","+serve(t, second))
-	if got.code != exit.Done || second.calls() != 1 {
-		t.Errorf("exit code %d, stderr %q, %d calls", got.code, got.stderr, second.calls())
+	if got.Code != exit.Done || second.calls() != 1 {
+		t.Errorf("exit code %d, stderr %q, %d calls", got.Code, got.Stderr, second.calls())
 	}
 }
 
@@ -240,12 +221,12 @@ func TestASaveIsNotBegunTwice(t *testing.T) {
 	isolate(t)
 	state := savedState(t)
 	got := run(t, Options{}, "snapshot", "save", "-", "--server", serve(t, &halfSaved{state: state})+","+serve(t, &stub{snapshot: state}))
-	if got.code != exit.Failed || len(got.stdout) >= len(state) {
-		t.Errorf("exit code %d, %d bytes of %d", got.code, len(got.stdout), len(state))
+	if got.Code != exit.Failed || len(got.Stdout) >= len(state) {
+		t.Errorf("exit code %d, %d bytes of %d", got.Code, len(got.Stdout), len(state))
 	}
 	got = run(t, Options{}, "snapshot", "save", "-", "--server", noLeader(t)+","+serve(t, &stub{snapshot: state}))
-	if got.code != exit.Done || got.stdout != string(state) {
-		t.Errorf("exit code %d, stderr %q, %d bytes of %d", got.code, got.stderr, len(got.stdout), len(state))
+	if got.Code != exit.Done || got.Stdout != string(state) {
+		t.Errorf("exit code %d, stderr %q, %d bytes of %d", got.Code, got.Stderr, len(got.Stdout), len(state))
 	}
 }
 

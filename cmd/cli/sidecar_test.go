@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 func TestConfigCheckKnowsASidecarsFile(t *testing.T) {
@@ -26,12 +27,12 @@ func TestConfigCheckKnowsASidecarsFile(t *testing.T) {
 		{good + "links: {mtls: true}", "links: mtls needs auth", exit.Failed},
 		{good + secret + "links: {mtls: true, ca_file: s.yaml}", "links: ca_file: ", exit.Failed},
 	} {
-		writeFile(t, "s.yaml", c.file)
-		if got := run(t, Options{}, "config", "check", "s.yaml"); got.code != c.code || !strings.Contains(got.stdout, c.want) {
+		clitest.WriteFile(t, "s.yaml", c.file)
+		if got := run(t, Options{}, "config", "check", "s.yaml"); got.Code != c.code || !strings.Contains(got.Stdout, c.want) {
 			t.Errorf("%s\nwant %q, got %+v", c.file, c.want, got)
 		}
 	}
-	if got := runWith(t, good, Options{}, "config", "check", "-", "--strict"); got.code != exit.Done {
+	if got := runWith(t, good, Options{}, "config", "check", "-", "--strict"); got.Code != exit.Done {
 		t.Errorf("from standard input: %+v", got)
 	}
 }

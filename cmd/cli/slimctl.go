@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -18,7 +19,7 @@ var upstreamFilterNames = filterNames{origin: "origin-node-id", originShorthand:
 
 // slimctlCommands builds the nouns of slimctl, which have only upstream's verbs and flags.
 func slimctlCommands(options Options) []*cobra.Command {
-	c, printer := NewClient(slimctlProgram, options.Server), output.NewPrinter(output.UpstreamStyle)
+	c, printer := client.New(client.Slimctl, options.Server), output.NewPrinter(output.UpstreamStyle)
 	// Upstream's tables summarise nothing, so each list is verbose.
 	verboseLister := func() *lister { return &lister{client: c, printer: printer, verbose: true} }
 	segments := &segmentList{lister: verboseLister(), word: domainNoun()}
@@ -43,7 +44,7 @@ func slimctlCommands(options Options) []*cobra.Command {
 }
 
 // upstreamGroupCommand builds slimctl's "domain" or "group" around its list command.
-func upstreamGroupCommand(c *Client, printer *output.Printer, word groupTermAndRPCs, list *cobra.Command) *cobra.Command {
+func upstreamGroupCommand(c *client.Client, printer *output.Printer, word groupTermAndRPCs, list *cobra.Command) *cobra.Command {
 	add := addSecretCommand(c, word, func(command *cobra.Command, name, secret string) error {
 		// The response of upstream's RPC has no field for a warning, so warn of a guessable secret here.
 		// The server refuses a secret that is too short.
@@ -61,7 +62,7 @@ func upstreamGroupCommand(c *Client, printer *output.Printer, word groupTermAndR
 }
 
 // removeUpstreamGroup removes a group or a domain. It warns if there was none, since upstream's call takes any name.
-func removeUpstreamGroup(c *Client, printer *output.Printer, command *cobra.Command, word groupTermAndRPCs, name string) error {
+func removeUpstreamGroup(c *client.Client, printer *output.Printer, command *cobra.Command, word groupTermAndRPCs, name string) error {
 	action := "remove " + word.singular + " " + name
 	before, err := fetchGroups(c, command, action, word)
 	if err != nil {

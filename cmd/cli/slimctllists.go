@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -18,7 +19,7 @@ import (
 func upstreamNodeListCommand(l *lister) *cobra.Command {
 	return listCommand("List the nodes", func(command *cobra.Command) error {
 		var nodes []*slimcppb.NodeRow
-		err := l.client.Connect(command, 0, "list nodes", func(ctx context.Context, api API) (err error) {
+		err := l.client.Connect(command, 0, "list nodes", func(ctx context.Context, api client.API) (err error) {
 			nodes, err = nodeRowsOfEntries(ctx, api)
 			return err
 		})
@@ -66,7 +67,7 @@ func upstreamLinkListCommand(base *lister) *cobra.Command {
 // runUpstream lists the links without their traffic, and with upstream's status, which is UNKNOWN for a deleted
 // link. The heading counts rows.
 func (l *linkList) runUpstream(command *cobra.Command) error {
-	links, err := l.client.FetchAll(command, "list links", l.request(), API.ListLinks)
+	links, err := l.client.FetchAll(command, "list links", l.request(), client.API.ListLinks)
 	if err == nil && len(links) == 0 {
 		err = l.filter.warnOfUnknown(command, l.client, "list links")
 	}
@@ -92,7 +93,7 @@ func upstreamRouteListCommand(base *lister) *cobra.Command {
 // runUpstream lists the routes. The heading counts rows, of which a route has one for each announcer.
 func (l *routeList) runUpstream(command *cobra.Command) error {
 	var routes *routeRows
-	err := l.client.Connect(command, 0, "list routes", func(ctx context.Context, api API) error {
+	err := l.client.Connect(command, 0, "list routes", func(ctx context.Context, api client.API) error {
 		routes = l.newRows(command) // Each attempt begins anew, since a replica may fail in the middle of the list.
 		return routes.addEntries(ctx, api)
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -22,13 +23,13 @@ const sourceHelp = "FILE may be a pipe, \"-\" for standard input, or a URL. " +
 	"s3://BUCKET/PATH is the newest snapshot that a replica has uploaded there; " +
 	"if that path has several clusters or histories, name one object. " + bucketHelp
 
-func snapshotCommand(c *Client, printer *output.Printer) *cobra.Command {
+func snapshotCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"},
 		snapshotSaveCommand(c, printer), snapshotListCommand(c, printer), snapshotInspectCommand(c, printer),
 		snapshotRestoreCommand(c, printer), archiveCommand())
 }
 
-func snapshotInspectCommand(c *Client, printer *output.Printer) *cobra.Command {
+func snapshotInspectCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	inspect := &cobra.Command{
 		Use:   "inspect FILE",
 		Short: "Check a saved state and say what it holds",

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/blocking"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
@@ -58,7 +59,7 @@ func storageSettings(ctx context.Context, command *cobra.Command) (settings conf
 	return settings, nil
 }
 
-func snapshotListCommand(c *Client, printer *output.Printer) *cobra.Command {
+func snapshotListCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	var withVersions bool
 	l := newLister(c, printer)
 	command := &cobra.Command{
@@ -86,7 +87,7 @@ func snapshotListCommand(c *Client, printer *output.Printer) *cobra.Command {
 	}
 	command.Flags().BoolVar(&withVersions, "versions", false, "list each version, also of deleted objects; inspect and restore take these URLs")
 	l.addWatchFlag(command)
-	addStaleFlag(command)
+	client.AddStaleFlag(command)
 	return withBucketFlags(command)
 }
 
@@ -119,7 +120,7 @@ func objectListing(objects, newest []bucket.Object, isWide bool) output.Listing 
 }
 
 // withStorage calls use with the storage that the flags and the environment name. url begins the text of an error.
-func withStorage(c *Client, command *cobra.Command, url string, use func(context.Context, *bucket.Storage) error) error {
+func withStorage(c *client.Client, command *cobra.Command, url string, use func(context.Context, *bucket.Storage) error) error {
 	ctx, cancel := snapshotReadContext(c, command)
 	defer cancel()
 	settings, err := storageSettings(ctx, command)
@@ -145,7 +146,7 @@ func withStorage(c *Client, command *cobra.Command, url string, use func(context
 }
 
 // downloadSnapshot downloads the object that a URL names, or else the newest below its path.
-func downloadSnapshot(c *Client, command *cobra.Command, url string) (file checkedSnapshot, err error) {
+func downloadSnapshot(c *client.Client, command *cobra.Command, url string) (file checkedSnapshot, err error) {
 	err = withStorage(c, command, url, func(ctx context.Context, storage *bucket.Storage) (err error) {
 		if bucket.IsObjectURL(url) {
 			file, err = download(ctx, storage, url)

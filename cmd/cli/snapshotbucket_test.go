@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/server/backup/bucket"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 	"github.com/slim-cp/slim-cp/test/rig/hung"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/s3stub"
@@ -29,14 +30,14 @@ func TestTheTimeoutEndsTheWaitForAProfile(t *testing.T) {
 		t.Setenv(name, value)
 	}
 	hung.Pipe(t, profiles)
-	wantParts(t, runLine(t, "", "snapshot list s3://backups --timeout 50ms", exit.Failed).stderr, "s3://backups", "credentials")
+	clitest.WantParts(t, runLine(t, "", "snapshot list s3://backups --timeout 50ms", exit.Failed).Stderr, "s3://backups", "credentials")
 }
 
 func TestSeveralHistoriesAreShownAndNoneIsChosen(t *testing.T) {
 	isolate(t)
 	bucketWith(t, 900, 410)
 	for _, line := range []string{"snapshot inspect s3://backups", "snapshot restore --force s3://backups"} {
-		wantParts(t, runLine(t, serve(t, &stub{}), line, exit.Failed).stderr, "it has 2 histories", "-000000000900-", "-000000000410-")
+		clitest.WantParts(t, runLine(t, serve(t, &stub{}), line, exit.Failed).Stderr, "it has 2 histories", "-000000000900-", "-000000000410-")
 	}
 }
 
@@ -66,8 +67,8 @@ func bucketWith(t *testing.T, indexes ...uint64) *s3stub.Storage {
 func TestAnObjectMayHaveAnyName(t *testing.T) {
 	isolate(t)
 	bucketWith(t).Store("s3://backups/by-hand/state.snap", savedState(t), time.Now())
-	wantParts(t, runLine(t, "", "snapshot inspect s3://backups/by-hand/state.snap", exit.Done).stdout, "Snapshot s3://backups/by-hand/state.snap")
-	wantParts(t, runLine(t, "", "snapshot inspect s3://backups/by-hand", exit.Failed).stderr, "no replica has uploaded")
+	clitest.WantParts(t, runLine(t, "", "snapshot inspect s3://backups/by-hand/state.snap", exit.Done).Stdout, "Snapshot s3://backups/by-hand/state.snap")
+	clitest.WantParts(t, runLine(t, "", "snapshot inspect s3://backups/by-hand", exit.Failed).Stderr, "no replica has uploaded")
 }
 
 // The file's other references and its key are on the replica's machine.
@@ -78,14 +79,14 @@ func TestACommandReachesTheBucketWithAReplicasFile(t *testing.T) {
 	const elsewhere = `"${file:/nowhere/a}"`
 	must.Succeed(t, os.WriteFile(file, []byte("encryption: {keys: ["+elsewhere+"]}\ncluster: {snapshots: {s3: {url: s3://backups, endpoint: "+storage.URL+
 		", access_key_id: "+elsewhere+", secret_access_key: "+elsewhere+"}}}"), 0o600))
-	wantParts(t, runLine(t, "", "snapshot list s3://backups --addressing path --replica-config "+file, exit.Done).stdout, "1 snapshot")
+	clitest.WantParts(t, runLine(t, "", "snapshot list s3://backups --addressing path --replica-config "+file, exit.Done).Stdout, "1 snapshot")
 	runLine(t, "", "snapshot list s3://backups --addressing dns", exit.Usage)
 	t.Setenv("AWS_ACCESS_KEY_ID", "")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
-	wantParts(t, runLine(t, "", "snapshot list s3://backups --replica-config "+file, exit.Failed).stderr, "no credentials")
+	clitest.WantParts(t, runLine(t, "", "snapshot list s3://backups --replica-config "+file, exit.Failed).Stderr, "no credentials")
 	for content, want := range map[string]string{"cluster: {}": "has no cluster.snapshots.s3", "cluster: {snapshots: {s3: {endpoint: " + elsewhere + "}}}": "/nowhere/a"} {
 		must.Succeed(t, os.WriteFile(file, []byte(content), 0o600))
-		wantParts(t, runLine(t, "", "snapshot list s3://backups --replica-config "+file, exit.Failed).stderr, want)
+		clitest.WantParts(t, runLine(t, "", "snapshot list s3://backups --replica-config "+file, exit.Failed).Stderr, want)
 	}
 }
 
@@ -122,7 +123,7 @@ func TestAnErrorSaysThatTheNewestSnapshotIsDamaged(t *testing.T) {
 		storage.Store(bucket.ObjectURL("s3://backups", content, info, bucket.Origin{ReplicaID: "cp-1", At: time.Now()}), content, time.Now())
 	}
 	store(2, 900, whole[:len(whole)-1])
-	wantParts(t, runLine(t, "", "snapshot inspect s3://backups", exit.Failed).stderr, "the newest snapshot, s3://backups/c1/", "names the others")
+	clitest.WantParts(t, runLine(t, "", "snapshot inspect s3://backups", exit.Failed).Stderr, "the newest snapshot, s3://backups/c1/", "names the others")
 	store(1, 410, whole) // Only the damaged object could tell whether it continues this one.
-	wantParts(t, runLine(t, "", "snapshot inspect s3://backups", exit.Failed).stderr, "cannot tell which snapshot is the newest")
+	clitest.WantParts(t, runLine(t, "", "snapshot inspect s3://backups", exit.Failed).Stderr, "cannot tell which snapshot is the newest")
 }

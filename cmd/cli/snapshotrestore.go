@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -19,12 +20,12 @@ const snapshotChunkBytes = 256 << 10
 
 // snapshotRestore is "snapshot restore".
 type snapshotRestore struct {
-	client        *Client
+	client        *client.Client
 	printer       *output.Printer
 	force, dryRun bool
 }
 
-func snapshotRestoreCommand(c *Client, printer *output.Printer) *cobra.Command {
+func snapshotRestoreCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	r := &snapshotRestore{client: c, printer: printer}
 	restore := &cobra.Command{
 		Use:   "restore FILE",
@@ -56,26 +57,26 @@ func snapshotRestoreCommand(c *Client, printer *output.Printer) *cobra.Command {
 
 func (r *snapshotRestore) run(command *cobra.Command, file checkedSnapshot) error {
 	var answer *slimcppb.RestoreSnapshotResponse
-	path, progress := file.source, &callProgress{}
+	path, progress := file.source, &client.Progress{}
 	// Ignore an error here, since the restore reports its own failure.
-	running, _ := r.client.Fetch(command, "read the fleet configuration", &slimcppb.GetFleetConfigRequest{}, API.GetFleetConfig)
+	running, _ := r.client.Fetch(command, "read the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.API.GetFleetConfig)
 	access, options := accessWarnings(running, file), &slimcppb.RestoreOptions{Force: r.force, Source: strings.ToValidUTF8(file.name(), "?")}
 	r.client.ExpectChange()
-	err := r.client.Connect(command, defaultLongWait, "restore "+file.name(), func(ctx context.Context, api API) (err error) {
+	err := r.client.Connect(command, defaultLongWait, "restore "+file.name(), func(ctx context.Context, api client.API) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var sent output.ByteCount
 		defer output.ShowProgress(command, func() string { return "Restoring: " + sent.String() + " of " + output.BytesText(file.size) + " sent" })()
 		if answer, err = sendSnapshot(ctx, api, io.TeeReader(file.reader(), &sent), options); err != nil && progress.HasSent() {
-			return WithoutFailover(err)
+			return client.WithoutFailover(err)
 		}
 		return err
 	}, progress.DialOption())
 	if err != nil {
 		// Only a gRPC error can leave the outcome unknown. If reading the file failed, nothing was restored.
-		if _, answered := status.FromError(err); answered && progress.isOutcomeUnknown(err) {
+		if _, answered := status.FromError(err); answered && progress.IsOutcomeUnknown(err) {
 			output.Warn(command, access...)
-			return unknownOutcome(err)
+			return client.UnknownOutcomeError(err)
 		}
 		return err
 	}
@@ -85,7 +86,7 @@ func (r *snapshotRestore) run(command *cobra.Command, file checkedSnapshot) erro
 	return r.printer.Message(command, snapshotText(r.printer, "Restored "+file.name()+", the state is now", info), changed, path)
 }
 
-func sendSnapshot(ctx context.Context, api API, file io.Reader, options *slimcppb.RestoreOptions) (*slimcppb.RestoreSnapshotResponse, error) {
+func sendSnapshot(ctx context.Context, api client.API, file io.Reader, options *slimcppb.RestoreOptions) (*slimcppb.RestoreSnapshotResponse, error) {
 	stream, err := api.RestoreSnapshot(ctx)
 	if err != nil {
 		return nil, err

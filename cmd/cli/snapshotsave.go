@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
@@ -25,12 +26,12 @@ const standardOutput = "-"
 
 // snapshotSave is "snapshot save".
 type snapshotSave struct {
-	client               *Client
+	client               *client.Client
 	printer              *output.Printer
 	stale, redact, force bool
 }
 
-func snapshotSaveCommand(c *Client, printer *output.Printer) *cobra.Command {
+func snapshotSaveCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	s := &snapshotSave{client: c, printer: printer}
 	save := &cobra.Command{
 		Use:   "save FILE",
@@ -59,7 +60,7 @@ func (s *snapshotSave) run(command *cobra.Command, path string) error {
 	if toOutput && output.IsTerminal(command.OutOrStdout()) {
 		return exit.UsageErrorf("a snapshot is binary and holds secrets, so it is not written to a terminal: name a file, or redirect the output")
 	}
-	err := s.client.Connect(command, defaultLongWait, "save snapshot", func(ctx context.Context, api API) error {
+	err := s.client.Connect(command, defaultLongWait, "save snapshot", func(ctx context.Context, api client.API) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		stream, err := api.SaveSnapshot(ctx, &slimcppb.SaveSnapshotRequest{Stale: s.stale})
@@ -141,7 +142,7 @@ func receiveSnapshot(w io.Writer, stream grpc.ServerStreamingClient[slimcppb.Sav
 		case errors.Is(err, io.EOF):
 			return errTruncatedSnapshot
 		case err != nil && parts > 0: // Do not fail over: another server would send the snapshot from its start, after the parts already written.
-			return WithoutFailover(err)
+			return client.WithoutFailover(err)
 		case err != nil:
 			return err
 		}

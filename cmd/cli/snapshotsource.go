@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/server/backup/bucket"
@@ -45,7 +46,7 @@ func receiveStream(source string, stream io.Reader) (checkedSnapshot, error) {
 }
 
 // openSnapshot opens a snapshot once, and verifies it.
-func openSnapshot(c *Client, command *cobra.Command, source string) (file checkedSnapshot, err error) {
+func openSnapshot(c *client.Client, command *cobra.Command, source string) (file checkedSnapshot, err error) {
 	if bucket.IsURL(source) {
 		file, err = downloadSnapshot(c, command, source)
 	} else {
@@ -63,7 +64,7 @@ func openSnapshot(c *Client, command *cobra.Command, source string) (file checke
 	return file, err
 }
 
-func openSnapshotFile(c *Client, command *cobra.Command, path string) (checkedSnapshot, error) {
+func openSnapshotFile(c *client.Client, command *cobra.Command, path string) (checkedSnapshot, error) {
 	if stat, err := os.Stat(path); err == nil && stat.Mode().IsRegular() && path != input.Stdin {
 		opened, err := os.Open(path) //nolint:gosec // The user names the file.
 		return checkedSnapshot{source: path, content: opened, size: stat.Size(), close: func() { _ = opened.Close() }}, err
@@ -74,7 +75,7 @@ func openSnapshotFile(c *Client, command *cobra.Command, path string) (checkedSn
 }
 
 // snapshotReadContext returns the context for reading a snapshot, which ends after --timeout or defaultLongWait.
-func snapshotReadContext(c *Client, command *cobra.Command) (context.Context, context.CancelFunc) {
+func snapshotReadContext(c *client.Client, command *cobra.Command) (context.Context, context.CancelFunc) {
 	ctx, cancel := c.FileReadContext(command)
 	if _, given := ctx.Deadline(); given {
 		return ctx, cancel

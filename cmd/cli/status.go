@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
@@ -25,7 +26,7 @@ const defaultWait = time.Minute
 
 // fleetCheck is "status".
 type fleetCheck struct {
-	client   *Client
+	client   *client.Client
 	printer  *output.Printer
 	wait     bool
 	expected statusCriteria
@@ -33,13 +34,13 @@ type fleetCheck struct {
 	verbose  verboseFlag
 }
 
-func statusCommand(c *Client, printer *output.Printer) *cobra.Command {
+func statusCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	s := &fleetCheck{client: c, printer: printer}
 	command := &cobra.Command{
 		Use:   "status",
 		Short: "Say whether every node has its links and routes, or what is missing",
 		Long: "Say whether every node has its links and routes, or what is missing.\n\n" +
-			"With --wait it returns as soon as that is so; --" + timeoutFlag + " then limits the whole wait (1m if it is not given). " +
+			"With --wait it returns as soon as that is so; --" + client.TimeoutFlag + " then limits the whole wait (1m if it is not given). " +
 			"Where names come and go all the time, it returns once the nodes have all changes from before the wait.\n\n" +
 			"A note names each node whose loss would separate other groups, and fails no check. " +
 			"Nor does a hub that is down, if messages go around it and no service is lost.\n\n" +
@@ -57,7 +58,7 @@ func statusCommand(c *Client, printer *output.Printer) *cobra.Command {
 	command.Flags().Uint64Var(&s.expected.minNodes, "expect-nodes", 0, "also wait until this `number` of nodes is connected")
 	command.Flags().StringSliceVar(&s.expected.expectedGroups, "expect-groups", nil, "also wait until each of these `groups` has a connected node, and is not held down")
 	cmdline.CompleteFlag(command, "expect-groups", completeWith(groupNames(c)))
-	addStaleFlag(command)
+	client.AddStaleFlag(command)
 	s.group.define(command, c, "leave out the findings about others than this `group`; the verdict is still that of the fleet")
 	s.verbose.define(command, "list every finding, with its history and other possible causes")
 	return command
@@ -85,7 +86,7 @@ func (v *fleetVerdict) converged() bool {
 
 // evaluate fetches the fleet's status once, and checks it against the criteria. It checks the expected
 // groups first, so that the convergence response includes their nodes.
-func (e *statusCriteria) evaluate(ctx context.Context, api API, request *slimcppb.ConvergenceRequest) (*fleetVerdict, error) {
+func (e *statusCriteria) evaluate(ctx context.Context, api client.API, request *slimcppb.ConvergenceRequest) (*fleetVerdict, error) {
 	missing, err := e.missingGroups(ctx, api)
 	if err != nil {
 		return nil, err
@@ -118,11 +119,11 @@ func (e *statusCriteria) heldDownGroups(answer *slimcppb.ConvergenceResponse) (m
 	return missing
 }
 
-func (e *statusCriteria) missingGroups(ctx context.Context, api API) (missing []string, err error) {
+func (e *statusCriteria) missingGroups(ctx context.Context, api client.API) (missing []string, err error) {
 	if len(e.expectedGroups) == 0 {
 		return nil, nil
 	}
-	nodes, err := receiveAll(api.ListNodes(ctx, &controlplanepb.NodeListRequest{}))
+	nodes, err := client.ReceiveAll(api.ListNodes(ctx, &controlplanepb.NodeListRequest{}))
 	connected := map[string]bool{}
 	for _, node := range nodes {
 		connected[node.GetDomain()] = connected[node.GetDomain()] || node.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
@@ -147,7 +148,7 @@ func (s *fleetCheck) run(command *cobra.Command) error {
 	var warnings diagnose.Findings
 	var cluster *slimcppb.ClusterStatusResponse
 	fetchedWarnings := false
-	query := func(ctx context.Context, api API) (*fleetVerdict, error) {
+	query := func(ctx context.Context, api client.API) (*fleetVerdict, error) {
 		seen, err := s.expected.evaluate(ctx, api, request)
 		if err != nil {
 			return nil, err

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -18,14 +19,14 @@ const notesTimeout = 2 * time.Second
 // those that the other replicas report about themselves, and the expiry of the client's certificates.
 // They change no verdict, so a failed call is ignored. It also returns the status of the cluster, or
 // nil.
-func furtherWarnings(ctx context.Context, api API) (warnings diagnose.Findings, cluster *slimcppb.ClusterStatusResponse) {
+func furtherWarnings(ctx context.Context, api client.API) (warnings diagnose.Findings, cluster *slimcppb.ClusterStatusResponse) {
 	limit := notesTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	cluster, own, _ := clusterStatusWithExpiry(ctx, api)
+	cluster, own, _ := client.ClusterStatusWithExpiry(ctx, api)
 	for _, note := range cluster.GetNotes() {
 		if slices.ContainsFunc(cluster.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool {
 			return r.GetReplicaId() != cluster.GetReplicaId() && strings.HasPrefix(note, r.GetReplicaId()+": ")

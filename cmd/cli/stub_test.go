@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"math"
@@ -16,10 +15,13 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
+	"github.com/slim-cp/slim-cp/northbound"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -294,7 +296,7 @@ func (s *stub) SetSecret(ctx context.Context, request *slimcppb.SetSecretRequest
 
 func (s *stub) RemoveSecret(ctx context.Context, request *slimcppb.RemoveSecretRequest) (*slimcppb.SiteChange, error) {
 	if !s.earlier {
-		_ = grpc.SetHeader(ctx, metadata.Pairs(changedKey, "true"))
+		_ = grpc.SetHeader(ctx, metadata.Pairs(northbound.ChangedKey, "true"))
 	}
 	return &slimcppb.SiteChange{}, s.note(ctx, "RemoveSecret", request)
 }
@@ -426,41 +428,21 @@ func listen(t *testing.T) net.Listener {
 	return listener
 }
 
-// isolate gives the test an empty home and working directory and none of the
-// variables that the commands read. It returns the home.
+// isolate hides the user's settings and this machine's replica from the commands. It returns the test's home.
 func isolate(t *testing.T) string {
 	t.Helper()
-	localSocket = filepath.Join(t.TempDir(), "none.sock")
-	home := t.TempDir()
-	t.Setenv("HOME", home)
-	t.Setenv("TMPDIR", t.TempDir()) // A command would find the user's own dev cluster there.
-	t.Setenv("XDG_CONFIG_HOME", "")
-	t.Setenv(contextsVariable, "")
-	t.Chdir(t.TempDir())
-	for _, v := range []Program{slimCPProgram, slimctlProgram} {
-		for _, flag := range []string{configFlag, contextFlag, tokenFileFlag, basicAuthFlag, serverFlag, timeoutFlag, skipVerifyFlag, caFileFlag, certFileFlag, keyFileFlag} {
-			if v.EnvVariable(flag) != "" {
-				t.Setenv(v.EnvVariable(flag), "")
-			}
-		}
-	}
-	return home
-}
-
-// outcome is what a user sees of one command.
-type outcome struct {
-	stdout, stderr string
-	code           int
+	client.LocalSocket = filepath.Join(t.TempDir(), "none.sock")
+	return clitest.Isolate(t)
 }
 
 // run executes one command line, given as by a user after the program's name.
-func run(t *testing.T, options Options, arguments ...string) outcome {
+func run(t *testing.T, options Options, arguments ...string) clitest.Outcome {
 	t.Helper()
 	return runWith(t, "", options, arguments...)
 }
 
 // runWith is run with something on standard input.
-func runWith(t *testing.T, input string, options Options, arguments ...string) outcome {
+func runWith(t *testing.T, input string, options Options, arguments ...string) clitest.Outcome {
 	t.Helper()
 	root := &cobra.Command{Use: "slim-cp"}
 	top := root
@@ -471,12 +453,5 @@ func runWith(t *testing.T, input string, options Options, arguments ...string) o
 		options.ConnectionFlags = root.PersistentFlags()
 	}
 	top.AddCommand(NewCommands(options)...)
-
-	var stdout, stderr bytes.Buffer
-	root.SetOut(&stdout)
-	root.SetErr(&stderr)
-	root.SetIn(strings.NewReader(input))
-	root.SetArgs(arguments)
-	code := Execute(t.Context(), root)
-	return outcome{stdout.String(), stderr.String(), code}
+	return clitest.Run(t, Execute, root, input, arguments...)
 }

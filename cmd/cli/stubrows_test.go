@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 func (s *stub) isEarlier() bool { return s.earlier }
@@ -56,15 +57,15 @@ func TestCommandsSayWhatAnEarlierReplicaCannotTell(t *testing.T) {
 	server := serve(t, &stub{earlier: true})
 	for _, noun := range []string{"node", "group", "link"} {
 		got := runLine(t, server, noun+" list -o json", exit.Done)
-		if !strings.Contains(got.stdout, "alpha/gateway-1") || strings.Contains(got.stdout, `"state"`) || !strings.Contains(got.stderr, "earlier version") {
+		if !strings.Contains(got.Stdout, "alpha/gateway-1") || strings.Contains(got.Stdout, `"state"`) || !strings.Contains(got.Stderr, "earlier version") {
 			t.Errorf("%s: %+v", noun, got)
 		}
 	}
-	wantParts(t, runLine(t, server, "group remove alhpa", exit.Done).stderr, "takes any name")
-	wantNoParts(t, runLine(t, server, "route list", exit.Done).stderr, "earlier version")
+	clitest.WantParts(t, runLine(t, server, "group remove alhpa", exit.Done).Stderr, "takes any name")
+	clitest.WantNoParts(t, runLine(t, server, "route list", exit.Done).Stderr, "earlier version")
 }
 
 func TestAChangeQuotesANameAsTyped(t *testing.T) {
 	isolate(t)
-	wantParts(t, runLine(t, serve(t, &stub{}), "segment add a/b/c/NULL_COMPONENT", exit.Done).stdout, "'a/b/c/NULL_COMPONENT'")
+	clitest.WantParts(t, runLine(t, serve(t, &stub{}), "segment add a/b/c/NULL_COMPONENT", exit.Done).Stdout, "'a/b/c/NULL_COMPONENT'")
 }

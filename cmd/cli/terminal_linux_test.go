@@ -4,16 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
@@ -22,12 +19,13 @@ import (
 	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // onTerminal runs a command line on a pseudo-terminal and returns what that received.
 func onTerminal(t *testing.T, options Options, line string) string {
 	t.Helper()
-	screen, terminal := openTerminal(t)
+	screen, terminal := clitest.OpenTerminal(t)
 	go func() {
 		defer terminal.Close()
 		stderr := logging.NewWriter(terminal) // as in slim-cp
@@ -48,12 +46,12 @@ func TestColourIsForTerminals(t *testing.T) {
 	t.Setenv("TERM", "xterm")
 	t.Setenv("NO_COLOR", "")
 	options := Options{Server: serve(t, &stub{})}
-	piped, coloured := runLine(t, options.Server, "node list", exit.Done).stdout, onTerminal(t, options, "node list")
-	wantParts(t, coloured, "\x1b[32mCONNECTED\x1b[0m", "\x1b[31mDISCONNECTED\x1b[0m")
+	piped, coloured := runLine(t, options.Server, "node list", exit.Done).Stdout, onTerminal(t, options, "node list")
+	clitest.WantParts(t, coloured, "\x1b[32mCONNECTED\x1b[0m", "\x1b[31mDISCONNECTED\x1b[0m")
 	if regexp.MustCompile("\x1b\\[\\d+m").ReplaceAllString(coloured, "") != piped {
 		t.Errorf("colours change the layout:\n%s", coloured)
 	}
-	wantParts(t, onTerminal(t, options, "status"), "\x1b[32mConverged")
+	clitest.WantParts(t, onTerminal(t, options, "status"), "\x1b[32mConverged")
 	plain := onTerminal(t, options, "status -o json") + onTerminal(t, Options{Dialect: Slimctl, Server: options.Server}, "node list")
 	t.Setenv("NO_COLOR", "1")
 	if plain += onTerminal(t, options, "node list"); strings.Contains(plain, "\x1b") {
@@ -82,8 +80,8 @@ func TestProgressIsForTerminals(t *testing.T) {
 		if shown := onTerminal(t, options, c[0]); !regexp.MustCompile(c[1]).MatchString(shown) {
 			t.Errorf("%s shows %q", c[0], shown)
 		}
-		if got := runLine(t, options.Server, c[0], exit.Done); got.stderr != "" {
-			t.Errorf("%s writes to a pipe: %q", c[0], got.stderr)
+		if got := runLine(t, options.Server, c[0], exit.Done); got.Stderr != "" {
+			t.Errorf("%s writes to a pipe: %q", c[0], got.Stderr)
 		}
 	}
 }
@@ -92,58 +90,18 @@ func TestSnapshotIsNotWrittenToATerminal(t *testing.T) {
 	isolate(t)
 	t.Setenv("TERM", "dumb")
 	server := serve(t, &stub{snapshot: savedState(t)})
-	wantParts(t, onTerminal(t, Options{}, "snapshot save - --server "+server), "Error: ", "terminal")
+	clitest.WantParts(t, onTerminal(t, Options{}, "snapshot save - --server "+server), "Error: ", "terminal")
 }
 
 func TestOnlyATerminalGetsSentencesWrapped(t *testing.T) {
 	isolate(t)
 	t.Setenv("TERM", "xterm")
 	const line = "config explain sessions"
-	longest := func(text string) int { return slices.Max(xslices.Map(strings.Split(text, "\n"), output.RuneCount)) }
-	shown, piped := onTerminal(t, Options{}, line), run(t, Options{}, strings.Fields(line)...).stdout
+	longest := func(text string) int {
+		return slices.Max(xslices.Map(strings.Split(text, "\n"), utf8.RuneCountInString))
+	}
+	shown, piped := onTerminal(t, Options{}, line), run(t, Options{}, strings.Fields(line)...).Stdout
 	if longest(shown) > output.LineWidth || longest(piped) <= output.LineWidth || !slices.Equal(strings.Fields(shown), strings.Fields(piped)) {
 		t.Errorf("a terminal got\n%s\nand a pipe\n%s", shown, piped)
-	}
-}
-
-// openTerminal returns both ends of a pseudo-terminal.
-func openTerminal(t *testing.T) (screen, terminal *os.File) {
-	t.Helper()
-	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Skipf("no pseudo-terminal: %v", err)
-	}
-	t.Cleanup(func() { _ = screen.Close() })
-	if err := unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	number, err := unix.IoctlGetUint32(int(screen.Fd()), unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	terminal, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return screen, terminal
-}
-
-// The test runs itself at a terminal, with a file on its standard input.
-func TestLoginProgramAsksAtTheTerminal(t *testing.T) {
-	const inside = "OPERATOR_TEST_AT_TERMINAL"
-	if os.Getenv(inside) != "" {
-		if got, err := new(tokenProgram).authorization(t.Context(), "read answer; echo $answer"); got != "Bearer typed" {
-			t.Errorf("got %q, %v", got, err)
-		}
-		return
-	}
-	screen, terminal := openTerminal(t)
-	defer terminal.Close()
-	fmt.Fprintln(screen, "typed")
-	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=1m")
-	child.Env, child.Stdin, child.ExtraFiles = append(os.Environ(), inside+"=1"), strings.NewReader("piped\n"), []*os.File{terminal}
-	child.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true, Ctty: 3}
-	if output, err := child.CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, output)
 	}
 }

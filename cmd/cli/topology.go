@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
@@ -19,14 +20,14 @@ import (
 
 // topologyApply is "topology apply".
 type topologyApply struct {
-	client                  *Client
+	client                  *client.Client
 	printer                 *output.Printer
 	file                    string
 	force, dryRun, exitCode bool
 	ifIndex                 uint64
 }
 
-func topologyCommand(c *Client, printer *output.Printer) *cobra.Command {
+func topologyCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	a := &topologyApply{client: c, printer: printer}
 	apply := &cobra.Command{
 		Use:   "apply FILE",
@@ -59,12 +60,12 @@ func topologyCommand(c *Client, printer *output.Printer) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return showTopology(c, printer, command) },
 	}
-	addStaleFlag(show)
+	client.AddStaleFlag(show)
 	return nounCommand(&cobra.Command{Use: "topology", Short: "The fleet configuration as a file: topology, rules for names, limits"}, apply, show)
 }
 
-func showTopology(c *Client, printer *output.Printer, command *cobra.Command) error {
-	answer, err := c.Fetch(command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, API.GetFleetConfig)
+func showTopology(c *client.Client, printer *output.Printer, command *cobra.Command) error {
+	answer, err := c.Fetch(command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.API.GetFleetConfig)
 	if err != nil {
 		return err
 	}
@@ -92,7 +93,7 @@ func (a *topologyApply) run(command *cobra.Command) error {
 	output.Warn(command, settings.Warnings...)
 	wanted := settings.Fleet()
 	if command.Flags().Changed("if-index") { // Check --if-index in the client too, since a dry run ignores it.
-		active, err := a.client.Fetch(command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, API.GetFleetConfig)
+		active, err := a.client.Fetch(command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.API.GetFleetConfig)
 		if err != nil {
 			return err
 		} else if active.GetIndex() != a.ifIndex {
@@ -106,7 +107,7 @@ func (a *topologyApply) run(command *cobra.Command) error {
 	if changes := changeLines(preview); a.printer.Format.IsHumanReadable() && len(changes) > 0 {
 		fmt.Fprint(command.OutOrStdout(), a.printer.DisplayText(command.OutOrStdout(), output.Indented("Fleet configuration changes:", changes)))
 	}
-	answer, err := a.client.Submit(command, "apply "+a.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: a.force, IfIndex: a.ifIndex}, API.ApplyFleetConfig)
+	answer, err := a.client.Submit(command, "apply "+a.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: a.force, IfIndex: a.ifIndex}, client.API.ApplyFleetConfig)
 	if err != nil {
 		return err
 	}
@@ -119,7 +120,7 @@ func (a *topologyApply) run(command *cobra.Command) error {
 
 // preview fetches what a fleet configuration would change, and prints it in a dry run.
 func (a *topologyApply) preview(command *cobra.Command, wanted *slimcppb.FleetConfig) (*slimcppb.PreviewFleetConfigResponse, error) {
-	answer, err := a.client.Fetch(command, "compare "+a.file, &slimcppb.PreviewFleetConfigRequest{Config: wanted}, API.PreviewFleetConfig)
+	answer, err := a.client.Fetch(command, "compare "+a.file, &slimcppb.PreviewFleetConfigRequest{Config: wanted}, client.API.PreviewFleetConfig)
 	output.Warn(command, answer.GetWarnings()...)
 	if err != nil || !a.dryRun {
 		return answer, err

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
@@ -40,7 +41,7 @@ type Options struct {
 // NewCommands builds the tree: one command per noun, to be added below a
 // program's root or below a command like "controller".
 func NewCommands(options Options) []*cobra.Command {
-	options.Server = cmp.Or(options.Server, DefaultServer)
+	options.Server = cmp.Or(options.Server, client.DefaultServer)
 	if options.Dialect == Slimctl {
 		return slimctlCommands(options)
 	}
@@ -49,7 +50,7 @@ func NewCommands(options Options) []*cobra.Command {
 
 // slimCPCommands builds the nouns of slim-cp.
 func slimCPCommands(options Options) []*cobra.Command {
-	c, printer := NewClient(slimCPProgram, options.Server), output.NewPrinter(output.SlimCPStyle)
+	c, printer := client.New(client.SlimCP, options.Server), output.NewPrinter(output.SlimCPStyle)
 	nouns := []*cobra.Command{
 		nodeCommand(c, printer),
 		connectionCommand(c, printer),
@@ -86,14 +87,14 @@ func slimCPCommands(options Options) []*cobra.Command {
 }
 
 // addConnectionFlags defines the client's flags in shared, or as persistent flags of each noun if shared is nil.
-func addConnectionFlags(nouns []*cobra.Command, c *Client, shared *pflag.FlagSet) {
+func addConnectionFlags(nouns []*cobra.Command, c *client.Client, shared *pflag.FlagSet) {
 	if shared != nil {
 		c.AddFlags(shared)
 		return
 	}
 	for _, noun := range nouns {
 		c.AddFlags(noun.PersistentFlags())
-		cmdline.CompleteFlag(noun, contextFlag, completeWith(contextNames))
-		hideUnusedConnectionFlags(noun)
+		cmdline.CompleteFlag(noun, client.ContextFlag, completeWith(contextNames))
+		client.HideUnusedConnectionFlags(noun)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 func TestEveryFindingNamesACommandThatPrintsItsHelp(t *testing.T) {
@@ -26,8 +27,8 @@ func TestEveryFindingNamesACommandThatPrintsItsHelp(t *testing.T) {
 			t.Fatalf("%v is printed as %q", finding.GetReason(), lines)
 		}
 		section, _ := troubleshooting.Find(finding.GetHelp())
-		if got := run(t, Options{}, strings.Fields(line)...); got.code != exit.Done || !strings.HasPrefix(got.stdout, section.Title+"\n\n") {
-			t.Errorf("%s prints %s%s", line, got.stdout, got.stderr)
+		if got := run(t, Options{}, strings.Fields(line)...); got.Code != exit.Done || !strings.HasPrefix(got.Stdout, section.Title+"\n\n") {
+			t.Errorf("%s prints %s%s", line, got.Stdout, got.Stderr)
 		}
 	}
 }
@@ -41,11 +42,11 @@ func TestHelpOfANewerReplicaStaysAPlaceInTheManual(t *testing.T) {
 
 func TestTroubleshootListsItsSectionsAndSuggestsOne(t *testing.T) {
 	isolate(t)
-	wantParts(t, run(t, Options{}, "troubleshoot").stdout, "Nodes and messages:\n  one-agent-does-not-reach-another-agent\n  messages-do-not-arrive\n", "\n  backups-fail\n")
-	wantParts(t, run(t, Options{}, "troubleshoot", "docs/troubleshooting.md#a-hub-is-down", "-o", "json").stdout, `"name": "a-hub-is-down"`, "GROUP_DISCONNECTED")
+	clitest.WantParts(t, run(t, Options{}, "troubleshoot").Stdout, "Nodes and messages:\n  one-agent-does-not-reach-another-agent\n  messages-do-not-arrive\n", "\n  backups-fail\n")
+	clitest.WantParts(t, run(t, Options{}, "troubleshoot", "docs/troubleshooting.md#a-hub-is-down", "-o", "json").Stdout, `"name": "a-hub-is-down"`, "GROUP_DISCONNECTED")
 	got := run(t, Options{}, "troubleshoot", "hub-is-down")
-	if checkErrorLine(t, got.stderr, "did you mean a-hub-is-down?"); got.code != exit.Failed {
-		t.Errorf("exit code %d", got.code)
+	if checkErrorLine(t, got.Stderr, "did you mean a-hub-is-down?"); got.Code != exit.Failed {
+		t.Errorf("exit code %d", got.Code)
 	}
 }
 
@@ -60,8 +61,8 @@ func TestTroubleshootTakesEveryReason(t *testing.T) {
 		code := strings.TrimPrefix(name, "REASON_")
 		for _, query := range []string{name, code, strings.ToLower(code)} {
 			got := run(t, Options{}, "troubleshoot", query)
-			if !strings.HasPrefix(got.stdout, code+": ") || !strings.Contains(got.stdout, "\n\n"+section.Title+"\n\n") {
-				t.Errorf("%s prints %.100q%s", query, got.stdout, got.stderr)
+			if !strings.HasPrefix(got.Stdout, code+": ") || !strings.Contains(got.Stdout, "\n\n"+section.Title+"\n\n") {
+				t.Errorf("%s prints %.100q%s", query, got.Stdout, got.Stderr)
 			}
 		}
 	}
@@ -77,8 +78,8 @@ func TestTroubleshootTakesEveryAlertAndItsRunbook(t *testing.T) {
 	for _, alert := range alerts {
 		section, _ := troubleshooting.Find(alert[3])
 		for _, query := range alert[1:3] {
-			if got := run(t, Options{}, "troubleshoot", query, "-o", "name"); got.stdout != section.Name+"\n" {
-				t.Errorf("%s leads to %q%s, want %s", query, got.stdout, got.stderr, section.Name)
+			if got := run(t, Options{}, "troubleshoot", query, "-o", "name"); got.Stdout != section.Name+"\n" {
+				t.Errorf("%s leads to %q%s, want %s", query, got.Stdout, got.Stderr, section.Name)
 			}
 		}
 	}
@@ -93,15 +94,15 @@ func TestTroubleshootTakesWords(t *testing.T) {
 		"http://localhost/console/#/help?section=a-ca-is-wrong": "A CA is wrong\n\n",
 		"https://example.org/troubleshooting/#a-link-fails":     "A link fails or is down\n\n",
 	} {
-		wantParts(t, run(t, Options{}, append([]string{"troubleshoot"}, strings.Fields(query)...)...).stdout, want)
+		clitest.WantParts(t, run(t, Options{}, append([]string{"troubleshoot"}, strings.Fields(query)...)...).Stdout, want)
 	}
 	for query, want := range map[string]string{
 		"LINK_UNSTABEL": "did you mean LINK_UNSTABLE?", "SlimCPHubDwon": "did you mean SlimCPHubDown?", "xyzzy": "not found",
 		"no-such-section": "not found", "": "not found", "#": "not found",
 	} {
 		got := run(t, Options{}, "troubleshoot", query)
-		if checkErrorLine(t, got.stderr, want); got.code != exit.Failed {
-			t.Errorf("%q: exit code %d", query, got.code)
+		if checkErrorLine(t, got.Stderr, want); got.Code != exit.Failed {
+			t.Errorf("%q: exit code %d", query, got.Code)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -30,7 +31,7 @@ func (l *lister) addWatchFlag(command *cobra.Command) {
 			return runList()
 		}
 		w := &listWatch{format: l.printer.Format, command: command, out: command.OutOrStdout(), runList: runList}
-		return l.client.NewFollower(command).follow(command.Context(), "watch", w.read)
+		return l.client.NewFollower(command).Follow(command.Context(), "watch", w.read)
 	}
 }
 
@@ -47,8 +48,8 @@ type listWatch struct {
 // read waits for one change of the state. It opens the watch stream, prints the list, and returns at
 // the first change. Opening the stream before listing ensures that no change is missed.
 func (w *listWatch) read(ctx context.Context, api slimcppb.MonitorServiceClient, opened func()) error {
-	if wantsStale(w.command) {
-		ctx = staleContext(ctx)
+	if client.WantsStale(w.command) {
+		ctx = client.StaleContext(ctx)
 	}
 	stream, err := api.Watch(ctx, &slimcppb.WatchRequest{})
 	if err != nil {
@@ -64,7 +65,7 @@ func (w *listWatch) read(ctx context.Context, api slimcppb.MonitorServiceClient,
 	}
 	opened()
 	sleep.For(ctx, watchDelayFactor*time.Since(begun))
-	err = receive(stream, func(response *slimcppb.WatchResponse) error {
+	err = client.Receive(stream, func(response *slimcppb.WatchResponse) error {
 		// With --node-id, list again at every response, since a node's own tables also change without a
 		// new log index.
 		if response.GetIndex() != start.GetIndex() || w.command.Flags().Changed(nodeIDFlag) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 )
@@ -26,8 +27,8 @@ func TestTokenCommand(t *testing.T) {
 		"exec tail -f /dev/null": "deadline exceeded",
 	} {
 		got := run(t, Options{Dialect: SlimCP}, "node", "list", "--server", address, "--timeout", "3s", "--token-command", line)
-		if got.code == exit.Done && s.lastAuthorization() != want || got.code != exit.Done && !strings.Contains(got.stderr, want) {
-			t.Errorf("%s: want %q, got %q and %s", line, want, s.lastAuthorization(), got.stderr)
+		if got.Code == exit.Done && s.lastAuthorization() != want || got.Code != exit.Done && !strings.Contains(got.Stderr, want) {
+			t.Errorf("%s: want %q, got %q and %s", line, want, s.lastAuthorization(), got.Stderr)
 		}
 	}
 	run(t, Options{Dialect: SlimCP}, "context", "add", "sso", "--server", address, "--token-command", "echo of.the.context")
@@ -40,7 +41,7 @@ func TestDevClusterAsksNobodyToLogIn(t *testing.T) {
 	isolate(t)
 	ran := filepath.Join(t.TempDir(), "ran")
 	run(t, Options{Dialect: SlimCP}, "context", "add", "sso", "--server", "127.0.0.1:1", "--token-command", "echo a.b.c | tee "+cmdline.Quote(ran))
-	port := DevPort(t.Context())
+	port := client.DevPort(t.Context())
 	if _, err := os.Stat(ran); err == nil || port != 0 {
 		t.Errorf("the program has run, or the port is %d", port)
 	}
@@ -51,8 +52,8 @@ func TestFailedLoginIsAnOrdinaryFailure(t *testing.T) {
 	isolate(t)
 	address := serve(t, &stub{})
 	for _, line := range []string{"exit 2", "exit 3", "exit 4", "no-such-login-program 2> /dev/null", "kill $$"} {
-		if got := run(t, Options{}, "link", "add", "a", "b", "--server", address, "--token-command", line); got.code != exit.Failed {
-			t.Errorf("%s: exit code %d", line, got.code)
+		if got := run(t, Options{}, "link", "add", "a", "b", "--server", address, "--token-command", line); got.Code != exit.Failed {
+			t.Errorf("%s: exit code %d", line, got.Code)
 		}
 	}
 }
@@ -62,7 +63,7 @@ func TestContextListShowsHowEachContextLogsIn(t *testing.T) {
 	run(t, Options{}, "context", "add", "sso", "--server", "127.0.0.1:1", "--token-command", "login-${USER}", "--tls.server_name", "cp.test")
 	for _, format := range []string{"wide", "json"} {
 		got := run(t, Options{}, "context", "list", "-o", format)
-		if !strings.Contains(got.stdout, "login-${USER}") || !strings.Contains(got.stdout, "cp.test") {
+		if !strings.Contains(got.Stdout, "login-${USER}") || !strings.Contains(got.Stdout, "cp.test") {
 			t.Errorf("-o %s: %+v", format, got)
 		}
 	}

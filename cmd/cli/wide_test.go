@@ -68,7 +68,7 @@ func TestIDsAndRepeatedRowsAreForWide(t *testing.T) {
 		{"route list --all", "APPLIED", 2, 2},
 	} {
 		for format, want := range map[string]int{"table": c.table, "wide": c.wide} {
-			if got := runLine(t, address, c.line+" -o "+format, exit.Done).stdout; strings.Count(got, c.text) != want {
+			if got := runLine(t, address, c.line+" -o "+format, exit.Done).Stdout; strings.Count(got, c.text) != want {
 				t.Errorf("%s -o %s does not have %q %d times:\n%s", c.line, format, c.text, want, got)
 			}
 		}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"strings"
 	"testing"
 
@@ -9,9 +10,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -25,7 +28,7 @@ func TestAFailedDialIsSaidOnce(t *testing.T) {
 	listener := listen(t)
 	address := listener.Addr().String()
 	_ = listener.Close()
-	got := runLine(t, address, "node list", exit.Failed).stderr
+	got := runLine(t, address, "node list", exit.Failed).Stderr
 	if want := "Error: list nodes at " + address + ": UNAVAILABLE: connection refused\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -33,10 +36,11 @@ func TestAFailedDialIsSaidOnce(t *testing.T) {
 
 func TestAnArgumentOfAListIsNoUnknownCommand(t *testing.T) {
 	isolate(t)
-	checkErrorLine(t, runLine(t, serve(t, &fleetStub{}), "name list acme", exit.Usage).stderr, `name list" takes no arguments`)
+	checkErrorLine(t, runLine(t, serve(t, &fleetStub{}), "name list acme", exit.Usage).Stderr, `name list" takes no arguments`)
 }
 
 func TestNoLeaderPointsToStale(t *testing.T) {
+	isolate(t)
 	for _, c := range []struct {
 		hasFlag bool
 		args    []string
@@ -49,12 +53,13 @@ func TestNoLeaderPointsToStale(t *testing.T) {
 		{true, nil, "OTHER", false},
 	} {
 		var stderr strings.Builder
-		command := &cobra.Command{Use: "list", RunE: func(*cobra.Command, []string) error {
+		command := &cobra.Command{Use: "list", RunE: func(command *cobra.Command, _ []string) error {
 			answer := must.Value(status.New(codes.Unavailable, "no leader").WithDetails(&errdetails.ErrorInfo{Reason: c.reason}))
-			return &callError{action: "list", cause: answer.Err()}
+			refuse := func(context.Context, client.API) error { return answer.Err() } // It makes no call, so no server is needed.
+			return client.New(client.SlimCP, "127.0.0.1:1").Connect(command, 0, "list", refuse)
 		}}
 		if c.hasFlag {
-			addStaleFlag(command)
+			client.AddStaleFlag(command)
 		}
 		command.SetArgs(append([]string{}, c.args...))
 		command.SetErr(&stderr)
@@ -84,10 +89,10 @@ func TestNotesCallAReplicaWhatTheTableCallsIt(t *testing.T) {
 		}), nil
 	}})
 	got := runLine(t, server, "cluster status --exit-code", exit.NotConverged)
-	wantParts(t, got.stdout, "\ncp-1: its note\n", "\ncp-3-1: a namesake's note\n", "\ncp-2: it cannot reach cp-1\n")
-	wantParts(t, got.stderr, "replica cp-2 is not healthy")
+	clitest.WantParts(t, got.Stdout, "\ncp-1: its note\n", "\ncp-3-1: a namesake's note\n", "\ncp-2: it cannot reach cp-1\n")
+	clitest.WantParts(t, got.Stderr, "replica cp-2 is not healthy")
 	for _, format := range []string{"wide", "json"} {
-		wantParts(t, runLine(t, server, "cluster status -o "+format, exit.Done).stdout, "cp-1-1: its note")
+		clitest.WantParts(t, runLine(t, server, "cluster status -o "+format, exit.Done).Stdout, "cp-1-1: its note")
 	}
 }
 
@@ -96,9 +101,9 @@ func TestClusterMembersAndListAreItsStatus(t *testing.T) {
 	server := serve(t, &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) {
 		return threeReplicas(func(*slimcppb.ClusterStatusResponse) {}), nil
 	}})
-	want := runLine(t, server, "cluster status", exit.Done).stdout
+	want := runLine(t, server, "cluster status", exit.Done).Stdout
 	for _, line := range []string{"cluster members", "cluster list"} {
-		if got := runLine(t, server, line, exit.Done).stdout; got != want {
+		if got := runLine(t, server, line, exit.Done).Stdout; got != want {
 			t.Errorf("%s prints %s", line, got)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/dev"
 	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
@@ -40,7 +40,7 @@ func newDev() *cobra.Command {
 			"Each simulated node has a sidecar. " + simulatedMessages + "\n\n" +
 			"Everything listens on 127.0.0.1. Nodes and replicas connect with TLS; operators need no credentials, " +
 			"so every user of the machine can administer the cluster.\n\n" +
-			"Your other commands ask this cluster if no server or context is set, this machine has no replica's socket, and " + cli.DefaultServer + " refuses; " +
+			"Your other commands ask this cluster if no server or context is set, this machine has no replica's socket, and " + client.DefaultServer + " refuses; " +
 			"a change says so on standard error. Of several dev clusters they ask the oldest.",
 		Example: "  slim-cp dev\n  slim-cp dev --groups 20 --topology star\n  slim-cp dev --no-fleet --data-dir ./dev",
 		Args:    cobra.NoArgs,
@@ -96,11 +96,11 @@ func runDev(command *cobra.Command, options dev.Options) error {
 		command.PrintErrf("%s has ended (%s); \"dev start\" brings it back\n", replica, how)
 	}
 	options.Version = versionText()
-	cli.RemoveDeadLocalSocket()
+	client.RemoveDeadLocalSocket()
 	command.PrintErrln("Starting three replicas…")
 	return dev.Run(ctx, options, func(cluster *dev.Cluster) error {
 		described := cluster.Describe()
-		text := devBanner(cluster, cli.DevPort(ctx) == described.Port, options.DataDir != "")
+		text := devBanner(cluster, client.DevPort(ctx) == described.Port, options.DataDir != "")
 		return output.Print(command, text, described, described.Servers()...)
 	})
 }

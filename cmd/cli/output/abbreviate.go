@@ -96,12 +96,12 @@ func fitLines(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-func RuneCount(text string) int { return utf8.RuneCountInString(text) }
+func runeCount(text string) int { return utf8.RuneCountInString(text) }
 
 // Wrap breaks a text between words, and indents all lines but the first. A word that is longer than
 // maxWidth gets a line of its own.
 func Wrap(text string, maxWidth int, indent string) []string {
-	if RuneCount(text) <= maxWidth {
+	if runeCount(text) <= maxWidth {
 		return []string{text}
 	}
 	words := strings.SplitAfter(text, " ")
@@ -110,7 +110,7 @@ func Wrap(text string, maxWidth int, indent string) []string {
 	}
 	lines := []string{""}
 	for _, word := range words {
-		if last := &lines[len(lines)-1]; strings.TrimSpace(*last) == "" || RuneCount(strings.TrimRight(*last+word, " ")) <= maxWidth {
+		if last := &lines[len(lines)-1]; strings.TrimSpace(*last) == "" || runeCount(strings.TrimRight(*last+word, " ")) <= maxWidth {
 			*last += word
 		} else {
 			lines = append(lines, indent+word)
@@ -122,7 +122,7 @@ func Wrap(text string, maxWidth int, indent string) []string {
 // elideMiddle cuts the middle out of a text that is longer than maxWidth. It keeps both ends, since
 // names differ at both.
 func elideMiddle(text string, maxWidth int) string {
-	if RuneCount(text) <= maxWidth {
+	if runeCount(text) <= maxWidth {
 		return text
 	}
 	runes := []rune(text)

@@ -48,7 +48,7 @@ func (p *Printer) OptionalCell(value string) string {
 func WordsCell(words []string, none string, all bool) string {
 	const comma = ", "
 	for i, used := 0, 0; i < len(words) && !all; i++ {
-		if used += RuneCount(words[i] + comma); i > 0 && used > listWidth {
+		if used += runeCount(words[i] + comma); i > 0 && used > listWidth {
 			return fmt.Sprintf("%s and %d more", strings.Join(words[:i], comma), len(words)-i)
 		}
 	}

@@ -100,11 +100,11 @@ func (e *tableEncoder) printed(text string) printedCell {
 	if e.style.fitToWidth {
 		cell.text = Abbreviate(cell.text)
 	}
-	if cell.width = RuneCount(cell.text); e.style.upstreamLayout {
+	if cell.width = runeCount(cell.text); e.style.upstreamLayout {
 		cell.width = len(cell.text)
 	}
 	for word := range strings.SplitSeq(cell.text, " ") {
-		cell.longestWord = max(cell.longestWord, RuneCount(word))
+		cell.longestWord = max(cell.longestWord, runeCount(word))
 	}
 	if len(e.known) < maxKnownCells {
 		e.known[text] = cell
@@ -208,7 +208,7 @@ func rowWidth(widths []int) int {
 func (s tableStyle) appendRow(to []byte, cells []string, widths []int, colourOf func(column int) Colour) []byte {
 	fits := true
 	for i, cell := range cells {
-		fits = fits && (len(cell) <= widths[i] || RuneCount(cell) <= widths[i])
+		fits = fits && (len(cell) <= widths[i] || runeCount(cell) <= widths[i])
 	}
 	if fits {
 		return s.appendLine(to, cells, widths, colourOf)
@@ -234,7 +234,7 @@ func (s tableStyle) appendLine(to []byte, cells []string, widths []int, colourOf
 	start := len(to)
 	for i, cell := range cells {
 		to = append(append(to, CellGap...), s.colours.Paint(colourOf(i), cell)...)
-		for range widths[i] - RuneCount(cell) {
+		for range widths[i] - runeCount(cell) {
 			to = append(to, ' ')
 		}
 	}

@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"cmp"
@@ -27,21 +27,21 @@ const endlessTimeout = 365 * 24 * time.Hour
 
 // The names of the connection flags, which select the control plane and how to reach it.
 const (
-	configFlag       = "config"
-	contextFlag      = "context"
-	basicAuthFlag    = "basic-auth-creds"
-	tokenFileFlag    = "token-file"
-	tokenCommandFlag = "token-command"
-	serverFlag       = "server"
-	timeoutFlag      = "timeout"
-	skipVerifyFlag   = "tls.insecure_skip_verify"
-	caFileFlag       = "tls.ca_file"
-	certFileFlag     = "tls.cert_file"
-	keyFileFlag      = "tls.key_file"
-	serverNameFlag   = "tls.server_name"
+	ConfigFlag       = "config"
+	ContextFlag      = "context"
+	BasicAuthFlag    = "basic-auth-creds"
+	TokenFileFlag    = "token-file"
+	TokenCommandFlag = "token-command"
+	ServerFlag       = "server"
+	TimeoutFlag      = "timeout"
+	SkipVerifyFlag   = "tls.insecure_skip_verify"
+	CAFileFlag       = "tls.ca_file"
+	CertFileFlag     = "tls.cert_file"
+	KeyFileFlag      = "tls.key_file"
+	ServerNameFlag   = "tls.server_name"
 )
 
-const tokenCommandUsage = "a shell `command` that prints a bearer token, or an ExecCredential as kubelogin does"
+const TokenCommandUsage = "a shell `command` that prints a bearer token, or an ExecCredential as kubelogin does"
 
 // connectionFlags has the values of the flags that select the control plane and how to reach it.
 type connectionFlags struct {
@@ -60,7 +60,7 @@ type connectionFlags struct {
 	savedContextUsesTLS bool
 	// loadContexts reads the contexts file only once, so that "context use" cannot switch a running
 	// watch to another cluster.
-	loadContexts func() (contextsFile, error)
+	loadContexts func() (ContextsFile, error)
 	// tokenProgram runs --token-command. It is nil if the caller needs only the server's address, so
 	// that the user is not asked to log in.
 	tokenProgram *tokenProgram
@@ -68,42 +68,42 @@ type connectionFlags struct {
 
 func (c *connectionFlags) define(flags *pflag.FlagSet, program Program, defaultServer string) {
 	if program.configVariable != "" {
-		flags.StringVar(&c.configFile, configFlag, "", "client configuration file (environment "+program.configVariable+"; else $HOME/.slimctl/config.yaml, else ./config.yaml, if it exists)")
+		flags.StringVar(&c.configFile, ConfigFlag, "", "client configuration file (environment "+program.configVariable+"; else $HOME/.slimctl/config.yaml, else ./config.yaml, if it exists)")
 	}
 	usage := func(flag, text string) string { return text + " (environment " + program.EnvVariable(flag) + ")" }
 	withDefault := func(flag, text, value string) string {
 		return text + " (default " + value + "; environment " + program.EnvVariable(flag) + ")"
 	}
-	flags.StringVarP(&c.basicAuth, basicAuthFlag, "b", "", usage(basicAuthFlag, "credentials as `USERNAME:PASSWORD`"))
+	flags.StringVarP(&c.basicAuth, BasicAuthFlag, "b", "", usage(BasicAuthFlag, "credentials as `USERNAME:PASSWORD`"))
 	if program.configVariable == "" { // slimctl gets its token through its configuration file instead.
-		flags.StringVar(&c.tokenFile, tokenFileFlag, "", usage(tokenFileFlag, "`file` with a bearer token"))
-		flags.StringVar(&c.tokenCommand, tokenCommandFlag, "", usage(tokenCommandFlag, tokenCommandUsage))
-		flags.StringVar(&c.context, contextFlag, "", usage(contextFlag, "`name` of the context to use instead of the current one"))
+		flags.StringVar(&c.tokenFile, TokenFileFlag, "", usage(TokenFileFlag, "`file` with a bearer token"))
+		flags.StringVar(&c.tokenCommand, TokenCommandFlag, "", usage(TokenCommandFlag, TokenCommandUsage))
+		flags.StringVar(&c.context, ContextFlag, "", usage(ContextFlag, "`name` of the context to use instead of the current one"))
 	}
-	flags.StringVar(&c.server, serverFlag, "", withDefault(serverFlag, "control plane to ask: `HOST:PORT`, http://HOST:PORT, https://HOST:PORT or unix:///PATH; of several, with commas between them, the first that is available", defaultServer))
-	flags.StringVar(&c.timeout, timeoutFlag, "", withDefault(timeoutFlag, "`limit` for connecting and the whole answer, like 30s or 1m",
+	flags.StringVar(&c.server, ServerFlag, "", withDefault(ServerFlag, "control plane to ask: `HOST:PORT`, http://HOST:PORT, https://HOST:PORT or unix:///PATH; of several, with commas between them, the first that is available", defaultServer))
+	flags.StringVar(&c.timeout, TimeoutFlag, "", withDefault(TimeoutFlag, "`limit` for connecting and the whole answer, like 30s or 1m",
 		timeoutText(defaultTimeout)+" if the command names no other"))
-	flags.BoolVar(&c.skipVerify, skipVerifyFlag, false, usage(skipVerifyFlag, "use TLS without verifying the server"))
-	flags.StringVar(&c.caFile, caFileFlag, "", usage(caFileFlag, "use TLS and trust the CAs in this `file`"))
-	flags.StringVar(&c.certFile, certFileFlag, "", usage(certFileFlag, "use TLS with the client certificate in this `file`"))
-	flags.StringVar(&c.keyFile, keyFileFlag, "", usage(keyFileFlag, "`file` with the client certificate's key"))
-	flags.StringVar(&c.serverName, serverNameFlag, "", usage(serverNameFlag, "use TLS and expect this `name` in the server's certificate, instead of its host"))
+	flags.BoolVar(&c.skipVerify, SkipVerifyFlag, false, usage(SkipVerifyFlag, "use TLS without verifying the server"))
+	flags.StringVar(&c.caFile, CAFileFlag, "", usage(CAFileFlag, "use TLS and trust the CAs in this `file`"))
+	flags.StringVar(&c.certFile, CertFileFlag, "", usage(CertFileFlag, "use TLS with the client certificate in this `file`"))
+	flags.StringVar(&c.keyFile, KeyFileFlag, "", usage(KeyFileFlag, "`file` with the client certificate's key"))
+	flags.StringVar(&c.serverName, ServerNameFlag, "", usage(ServerNameFlag, "use TLS and expect this `name` in the server's certificate, instead of its host"))
 }
 
-// ownAddressAnnotation marks a command that finds its server's address by itself, as "group join" does
+// OwnAddressAnnotation marks a command that finds its server's address by itself, as "group join" does
 // in its invitation. Of the connection flags, such a command uses only the timeout.
-const ownAddressAnnotation = "own-address"
+const OwnAddressAnnotation = "own-address"
 
-// hideUnusedConnectionFlags hides all connection flags but the timeout in the help of the subcommands
-// that have ownAddressAnnotation. These commands still accept the flags, since scripts may pass them to
+// HideUnusedConnectionFlags hides all connection flags but the timeout in the help of the subcommands
+// that have OwnAddressAnnotation. These commands still accept the flags, since scripts may pass them to
 // every command.
-func hideUnusedConnectionFlags(noun *cobra.Command) {
+func HideUnusedConnectionFlags(noun *cobra.Command) {
 	for _, command := range noun.Commands() {
-		if _, own := command.Annotations[ownAddressAnnotation]; !own {
+		if _, own := command.Annotations[OwnAddressAnnotation]; !own {
 			continue
 		}
 		noun.PersistentFlags().VisitAll(func(flag *pflag.Flag) {
-			if flag.Name != timeoutFlag {
+			if flag.Name != TimeoutFlag {
 				hidden := *flag // Hide a copy, so that the noun's other commands still show the flag.
 				hidden.Hidden = true
 				command.Flags().AddFlag(&hidden)
@@ -118,10 +118,10 @@ func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, program Program
 	c.sources = make(map[string]string)
 	skipVerify := strconv.FormatBool(c.skipVerify)
 	for name, to := range map[string]*string{
-		configFlag: &c.configFile, contextFlag: &c.context, serverFlag: &c.server, timeoutFlag: &c.timeout,
-		basicAuthFlag: &c.basicAuth, tokenFileFlag: &c.tokenFile, tokenCommandFlag: &c.tokenCommand,
-		skipVerifyFlag: &skipVerify, caFileFlag: &c.caFile, certFileFlag: &c.certFile, keyFileFlag: &c.keyFile,
-		serverNameFlag: &c.serverName,
+		ConfigFlag: &c.configFile, ContextFlag: &c.context, ServerFlag: &c.server, TimeoutFlag: &c.timeout,
+		BasicAuthFlag: &c.basicAuth, TokenFileFlag: &c.tokenFile, TokenCommandFlag: &c.tokenCommand,
+		SkipVerifyFlag: &skipVerify, CAFileFlag: &c.caFile, CertFileFlag: &c.certFile, KeyFileFlag: &c.keyFile,
+		ServerNameFlag: &c.serverName,
 	} {
 		switch flag, value := flags.Lookup(name), os.Getenv(program.EnvVariable(name)); {
 		case flag == nil:
@@ -132,16 +132,16 @@ func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, program Program
 		}
 	}
 	if c.skipVerify, err = strconv.ParseBool(skipVerify); err != nil {
-		return exit.UsageErrorf("%s=%q: accepted are true and false", c.sources[skipVerifyFlag], skipVerify)
+		return exit.UsageErrorf("%s=%q: accepted are true and false", c.sources[SkipVerifyFlag], skipVerify)
 	}
 	return nil
 }
 
 // resolve builds the endpoints from the command line, the environment, the client file or context, and
 // the defaults, in this order of precedence. It returns at least one endpoint.
-func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, program Program, defaultServer string) ([]endpoint, error) {
+func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, program Program, defaultServer string) ([]Endpoint, error) {
 	if c.loadContexts == nil {
-		c.loadContexts = sync.OnceValues(readContexts)
+		c.loadContexts = sync.OnceValues(ReadContexts)
 	}
 	c = new(*c) // Work on a copy: a command may connect again, and needs the flags as they were given.
 	if err := c.applyEnvironment(flags, program); err != nil {
@@ -161,7 +161,7 @@ func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, pro
 	if err != nil {
 		return nil, err
 	}
-	common := endpoint{timeoutGiven: c.timeout != "", warnings: file.Warnings}
+	common := Endpoint{timeoutGiven: c.timeout != "", warnings: file.Warnings}
 	common.UserAgent, common.Headers = program.userAgent, file.Headers
 	if common.timeout, err = c.resolveTimeout(file, program); err != nil {
 		return nil, err
@@ -197,7 +197,7 @@ func (c *Client) FileReadContext(command *cobra.Command) (context.Context, conte
 // TrustedCAFile returns the CA file with which the command verifies the replicas, or "" if it has none.
 func (c *Client) TrustedCAFile(command *cobra.Command) (string, error) {
 	given := c.flags
-	given.loadContexts = readContexts
+	given.loadContexts = ReadContexts
 	if err := given.applyEnvironment(command.Flags(), c.program); err != nil {
 		return "", err
 	}
@@ -211,11 +211,11 @@ func (c *Client) TrustedCAFile(command *cobra.Command) (string, error) {
 // in the address decides whether TLS is used. Without a scheme, any TLS flag turns TLS on. So does an
 // endpoint from the client file, unless the file sets insecure. An endpoint from elsewhere uses plain
 // text unless the file has TLS settings.
-func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, file dial.ClientFile, defaultServer string) ([]endpoint, error) {
+func (c *connectionFlags) resolveServers(ctx context.Context, common Endpoint, file dial.ClientFile, defaultServer string) ([]Endpoint, error) {
 	text, source, fromFile := defaultServer, "default server", false
 	switch {
 	case c.server != "":
-		text, source = c.server, c.sources[serverFlag]
+		text, source = c.server, c.sources[ServerFlag]
 	case file.Endpoint != "":
 		text, source, fromFile = file.Endpoint, file.Path+": endpoint", true
 	}
@@ -226,7 +226,7 @@ func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, f
 	given := c.savedContextUsesTLS || c.skipVerify || c.caFile != "" || c.certFile != "" || c.serverName != ""
 	common.ServerName = cmp.Or(c.serverName, file.ServerName)
 	byDefault := given || !file.TLS.Insecure && (fromFile || file.TLS != dial.TLSSettings{})
-	var resolved []endpoint
+	var resolved []Endpoint
 	for each := range strings.SplitSeq(text, ",") {
 		server := common
 		server.isDefault = c.server == "" && !fromFile
@@ -250,7 +250,7 @@ func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, f
 // overlayTLS returns the client file's TLS settings, overridden by the flags.
 func (c *connectionFlags) overlayTLS(security dial.TLSSettings) (dial.TLSSettings, error) {
 	if (c.certFile == "") != (c.keyFile == "") {
-		return security, exit.UsageErrorf("--%s and --%s: give both or none", certFileFlag, keyFileFlag)
+		return security, exit.UsageErrorf("--%s and --%s: give both or none", CertFileFlag, KeyFileFlag)
 	}
 	if c.skipVerify {
 		security.InsecureSkipVerify = true
@@ -271,7 +271,7 @@ func (c *connectionFlags) resolveTimeout(file dial.ClientFile, program Program) 
 			return endlessTimeout, nil
 		}
 		if err != nil || limit <= 0 {
-			return 0, exit.UsageErrorf("%s %q: accepted are positive durations like 15s, 1m or 1m30s", c.sources[timeoutFlag], c.timeout)
+			return 0, exit.UsageErrorf("%s %q: accepted are positive durations like 15s, 1m or 1m30s", c.sources[TimeoutFlag], c.timeout)
 		}
 		return limit, nil
 	}
@@ -285,15 +285,15 @@ func (c *connectionFlags) resolveTimeout(file dial.ClientFile, program Program) 
 // client file, else from the token that a login has saved.
 func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.ClientFile, program Program) (string, error) {
 	if c.basicAuth != "" && c.tokenFile != "" {
-		return "", exit.UsageErrorf("%s and %s: give one of them", c.sources[basicAuthFlag], c.sources[tokenFileFlag])
+		return "", exit.UsageErrorf("%s and %s: give one of them", c.sources[BasicAuthFlag], c.sources[TokenFileFlag])
 	}
 	if c.tokenCommand != "" && c.tokenProgram != nil {
 		if c.basicAuth+c.tokenFile != "" {
-			return "", exit.UsageErrorf("%s and %s: give one of them", cmp.Or(c.sources[basicAuthFlag], c.sources[tokenFileFlag]), c.sources[tokenCommandFlag])
+			return "", exit.UsageErrorf("%s and %s: give one of them", cmp.Or(c.sources[BasicAuthFlag], c.sources[TokenFileFlag]), c.sources[TokenCommandFlag])
 		}
 		header, err := c.tokenProgram.authorization(ctx, c.tokenCommand)
 		if err != nil {
-			return "", fmt.Errorf("%s: %w", c.sources[tokenCommandFlag], err)
+			return "", fmt.Errorf("%s: %w", c.sources[TokenCommandFlag], err)
 		}
 		return header, nil
 	}
@@ -304,7 +304,7 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.Cl
 		username, password, found := strings.Cut(c.basicAuth, ":")
 		if !found {
 			// The value may be a password, so the error does not show it.
-			return "", exit.UsageErrorf("%s: accepted is USERNAME:PASSWORD", c.sources[basicAuthFlag])
+			return "", exit.UsageErrorf("%s: accepted is USERNAME:PASSWORD", c.sources[BasicAuthFlag])
 		}
 		return dial.BasicAuthHeader(username, password), nil
 	}

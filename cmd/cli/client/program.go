@@ -1,4 +1,4 @@
-package cli
+package client
 
 import "strings"
 
@@ -21,29 +21,29 @@ type Program struct {
 	reportsChanges bool
 }
 
-// slimCPProgram is the client of slim-cp, which has saved contexts.
-var slimCPProgram = Program{
+// SlimCP is the client of slim-cp, which has saved contexts.
+var SlimCP = Program{
 	environmentPrefix: "SLIM_CP_",
 	userAgent:         "slim-cp",
 	credentialsHint:   "give --basic-auth-creds or --token-file",
 	tlsHint: "use a context, as with SLIM_CP_CONTEXTS_FILE=operators/admin/contexts.yaml in a generated directory, " +
-		"or see --" + caFileFlag,
+		"or see --" + CAFileFlag,
 	triesLocalSocket: true,
 	reportsChanges:   true,
 }
 
-// slimctlProgram is the client of slimctl, which has the configuration file and the token file of upstream's tool.
-var slimctlProgram = Program{
+// Slimctl is the client of slimctl, which has the configuration file and the token file of upstream's tool.
+var Slimctl = Program{
 	environmentPrefix: "SLIMCTL_COMMON_OPTS_",
 	userAgent:         "slimctl",
 	configVariable:    "SLIMCTL_CONFIG",
 	credentialsHint:   "give --basic-auth-creds, an auth block in the configuration file, or a valid token in ~/.slimctl/token",
-	tlsHint:           "see --" + caFileFlag,
+	tlsHint:           "see --" + CAFileFlag,
 }
 
 // EnvVariable returns the name of the environment variable for a flag.
 func (p Program) EnvVariable(flag string) string {
-	if flag == configFlag {
+	if flag == ConfigFlag {
 		return p.configVariable
 	}
 	return p.environmentPrefix + strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(flag))

@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"context"
@@ -34,18 +34,18 @@ const noLeaderReason = "NO_LEADER"
 // staleFlag lets a command show a replica's own copy of the state.
 const staleFlag = "stale"
 
-// staleReadAnnotation marks the flag of addStaleFlag. A command with its own --stale, such as "snapshot save",
+// staleReadAnnotation marks the flag of AddStaleFlag. A command with its own --stale, such as "snapshot save",
 // sends the value in its request instead.
 const staleReadAnnotation = "stale-read"
 
-// addStaleFlag gives a command the flag --stale, with which all its calls ask for a stale read.
-func addStaleFlag(command *cobra.Command) {
+// AddStaleFlag gives a command the flag --stale, with which all its calls ask for a stale read.
+func AddStaleFlag(command *cobra.Command) {
 	command.Flags().Bool(staleFlag, false, "show the replica's own copy, which may be old and needs no leader; its age goes to standard error")
 	command.Flags().Lookup(staleFlag).Annotations = map[string][]string{staleReadAnnotation: nil}
 }
 
-// wantsStale reports whether the flag of addStaleFlag is turned on.
-func wantsStale(command *cobra.Command) bool {
+// WantsStale reports whether the flag of AddStaleFlag is turned on.
+func WantsStale(command *cobra.Command) bool {
 	flag := command.Flags().Lookup(staleFlag)
 	if flag == nil {
 		return false
@@ -54,8 +54,8 @@ func wantsStale(command *cobra.Command) bool {
 	return isStaleRead && flag.Value.String() == "true"
 }
 
-// withStaleHint points to --stale if a command that has the flag has failed for lack of a leader.
-func withStaleHint(command *cobra.Command, err error) error {
+// WithStaleHint points to --stale if a command that has the flag has failed for lack of a leader.
+func WithStaleHint(command *cobra.Command, err error) error {
 	var call *callError
 	if flag := command.Flags().Lookup(staleFlag); flag == nil || flag.Changed || !errors.As(err, &call) || !lacksLeader(call.cause) {
 		return err
@@ -76,8 +76,8 @@ type staleReadInfo struct {
 	header atomic.Pointer[metadata.MD] // the last response header that has an index
 }
 
-// staleContext returns a context whose calls ask for a stale read.
-func staleContext(ctx context.Context) context.Context {
+// StaleContext returns a context whose calls ask for a stale read.
+func StaleContext(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, consistencyKey, stale)
 }
 

@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"context"
@@ -10,22 +10,22 @@ import (
 	"github.com/slim-cp/slim-cp/internal/network/listener"
 )
 
-// localSocket is where a generated replica serves root and its own group.
-var localSocket = "/run/slim-cp/api.sock"
+// LocalSocket is where a generated replica serves root and its own group. Only tests change it.
+var LocalSocket = "/run/slim-cp/api.sock"
 
-// needsPortAnnotation marks a command that derives other addresses from the server's host.
-const needsPortAnnotation = "needs-port"
+// NeedsPortAnnotation marks a command that derives other addresses from the server's host.
+const NeedsPortAnnotation = "needs-port"
 
 // tryLocalSocket returns the endpoint with the address of the replica on this machine, if nothing at all is
 // configured and the user may use its socket. An endpoint with credentials is meant for a port.
-func tryLocalSocket(ctx context.Context, usual endpoint) endpoint {
+func tryLocalSocket(ctx context.Context, usual Endpoint) Endpoint {
 	if !usual.isDefault || usual.TLS != nil || usual.Authorization != "" {
 		return usual
 	}
-	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "unix", localSocket)
+	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "unix", LocalSocket)
 	if err == nil {
 		_ = conn.Close()
-		usual.Address, usual.Proxy, usual.isDefault = "unix://"+localSocket, nil, false
+		usual.Address, usual.Proxy, usual.isDefault = "unix://"+LocalSocket, nil, false
 	}
 	usual.deniedLocalSocket, usual.deadLocalSocket = errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.ECONNREFUSED)
 	return usual
@@ -34,5 +34,5 @@ func tryLocalSocket(ctx context.Context, usual endpoint) endpoint {
 // RemoveDeadLocalSocket removes the socket that a killed replica has left on this machine, which keeps
 // commands from asking a dev cluster. Whoever starts a dev cluster after that death wants it to be asked.
 func RemoveDeadLocalSocket() {
-	_ = listener.RemoveStaleSocket(localSocket) // It fails for the socket of a running replica, and without the permission.
+	_ = listener.RemoveStaleSocket(LocalSocket) // It fails for the socket of a running replica, and without the permission.
 }

@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"context"
@@ -26,8 +26,8 @@ const (
 	keepaliveInterval = 10 * time.Second
 )
 
-// streamFollower keeps the streams of one command open until the command is interrupted.
-type streamFollower struct {
+// Follower keeps the streams of one command open until the command is interrupted.
+type Follower struct {
 	client  *Client
 	command *cobra.Command
 	// everOpened is true once any stream of the command has opened. From then on all its streams retry
@@ -38,23 +38,23 @@ type streamFollower struct {
 }
 
 // NewFollower returns a follower for the streams of a command.
-func (c *Client) NewFollower(command *cobra.Command) *streamFollower {
-	return &streamFollower{client: c, command: command}
+func (c *Client) NewFollower(command *cobra.Command) *Follower {
+	return &Follower{client: c, command: command}
 }
 
-// streamReader reads one stream to its end. It calls opened when the replica has answered.
-type streamReader func(ctx context.Context, api slimcppb.MonitorServiceClient, opened func()) error
+// StreamReader reads one stream to its end. It calls opened when the replica has answered.
+type StreamReader func(ctx context.Context, api slimcppb.MonitorServiceClient, opened func()) error
 
-// follow calls read in a loop, reopening the stream whenever it ends. Once a stream has opened, it
+// Follow calls read in a loop, reopening the stream whenever it ends. Once a stream has opened, it
 // retries transient errors, and so outlasts restarts and elections. It returns nil when the context
 // ends.
-func (f *streamFollower) follow(ctx context.Context, action string, read streamReader) error {
+func (f *Follower) Follow(ctx context.Context, action string, read StreamReader) error {
 	warned, last := false, ""
 	for {
 		err := f.attempt(ctx, action, read, func(address string) {
 			f.everOpened.Store(true)
 			if warned || last != "" && last != address {
-				f.warn("%s: continuing on %s", action, address)
+				f.Warn("%s: continuing on %s", action, address)
 			}
 			warned, last = false, address
 		})
@@ -67,14 +67,14 @@ func (f *streamFollower) follow(ctx context.Context, action string, read streamR
 			return err
 		case !warned:
 			warned = true
-			f.warn("%v; trying again", err)
+			f.Warn("%v; trying again", err)
 		}
 	}
 }
 
 // attempt opens and reads one stream. It reloads the token and the certificates, since they may expire
 // before the command ends. The timeout bounds only the wait for the first answer.
-func (f *streamFollower) attempt(ctx context.Context, action string, read streamReader, opened func(address string)) error {
+func (f *Follower) attempt(ctx context.Context, action string, read StreamReader, opened func(address string)) error {
 	f.mu.Lock()
 	endpoints, err := f.client.Endpoints(f.command)
 	f.mu.Unlock()
@@ -105,15 +105,15 @@ func (f *streamFollower) attempt(ctx context.Context, action string, read stream
 	return f.client.newCallError(action, servers, err)
 }
 
-// warn prints a warning. It is safe for concurrent use.
-func (f *streamFollower) warn(text string, args ...any) {
+// Warn prints a warning. It is safe for concurrent use.
+func (f *Follower) Warn(text string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	output.Warn(f.command, fmt.Sprintf(text, args...))
 }
 
 // WithOutput calls write while no other stream of the command prints.
-func (f *streamFollower) WithOutput(write func() error) error {
+func (f *Follower) WithOutput(write func() error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return write()

@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"context"
@@ -20,7 +20,7 @@ import (
 
 // Submit calls a unary RPC that changes state, with the request id and the retry of callForChange.
 func (c *Client) Submit[Request, Response any](
-	command *cobra.Command, action string, request *Request, call unaryMethod[Request, Response],
+	command *cobra.Command, action string, request *Request, call UnaryMethod[Request, Response],
 ) (answer *Response, err error) {
 	err = c.callForChange(command, action, func(ctx context.Context, api API) (err error) {
 		answer, err = call(api, ctx, request)
@@ -36,7 +36,7 @@ func (c *Client) Submit[Request, Response any](
 // It attaches a request id, by which the control plane applies the change at most once. It retries once
 // if the replica was unavailable, as during an election.
 func (c *Client) callForChange(command *cobra.Command, action string, call func(context.Context, API) error) error {
-	progress := &callProgress{}
+	progress := &Progress{}
 	c.ExpectChange()
 	unknown := false
 	id := uuid.NewString()
@@ -48,7 +48,7 @@ func (c *Client) callForChange(command *cobra.Command, action string, call func(
 			// If an earlier attempt may have made the change, only an attempt that has sent it again can
 			// decide the outcome: by success, or by a permanent error.
 			if decided := progress.sent.Load() && !isTransient(err); decided || !unknown {
-				unknown = progress.isOutcomeUnknown(err)
+				unknown = progress.IsOutcomeUnknown(err)
 			}
 			return err
 		}
@@ -59,7 +59,7 @@ func (c *Client) callForChange(command *cobra.Command, action string, call func(
 		return attempt()
 	}, progress.DialOption())
 	if err != nil && unknown {
-		return unknownOutcome(err)
+		return UnknownOutcomeError(err)
 	}
 	return err
 }
@@ -100,28 +100,28 @@ func hasTimeLeft(ctx context.Context, least time.Duration) bool {
 	return !limited || time.Until(deadline) >= least
 }
 
-// callProgress records whether the current call has sent a request and received a trailer.
-type callProgress struct {
+// Progress records whether the current call has sent a request and received a trailer.
+type Progress struct {
 	sent, answered atomic.Bool
 }
 
 // DialOption returns the option by which a connection records its calls in p.
-func (p *callProgress) DialOption() grpc.DialOption {
+func (p *Progress) DialOption() grpc.DialOption {
 	return grpc.WithStatsHandler(statsObserver(p.record))
 }
 
 // HasSent reports whether the call has sent a request.
-func (p *callProgress) HasSent() bool { return p.sent.Load() }
+func (p *Progress) HasSent() bool { return p.sent.Load() }
 
-func (p *callProgress) reset() {
+func (p *Progress) reset() {
 	p.sent.Store(false)
 	p.answered.Store(false)
 }
 
-// isOutcomeUnknown reports whether a failed call may have taken effect: it was sent, and either no
+// IsOutcomeUnknown reports whether a failed call may have taken effect: it was sent, and either no
 // answer came or the status code is inconclusive. A DeadlineExceeded from the server may race with the
 // client's own, and is no more conclusive.
-func (p *callProgress) isOutcomeUnknown(err error) bool {
+func (p *Progress) IsOutcomeUnknown(err error) bool {
 	if err == nil || !p.sent.Load() {
 		return false
 	}
@@ -132,7 +132,7 @@ func (p *callProgress) isOutcomeUnknown(err error) bool {
 	return !p.answered.Load()
 }
 
-func (p *callProgress) record(event stats.RPCStats) {
+func (p *Progress) record(event stats.RPCStats) {
 	switch event.(type) {
 	case *stats.Begin: // The answer to an earlier call on this connection must not count for the change.
 		p.answered.Store(false)
@@ -143,7 +143,7 @@ func (p *callProgress) record(event stats.RPCStats) {
 	}
 }
 
-// unknownOutcome wraps the error of a change that may or may not have been made, with exit.UnknownOutcome.
-func unknownOutcome(cause error) error {
+// UnknownOutcomeError wraps the error of a change that may or may not have been made, with exit.UnknownOutcome.
+func UnknownOutcomeError(cause error) error {
 	return exit.WithCode(exit.UnknownOutcome, fmt.Errorf("%w (the change may or may not have been made: look before trying again)", cause))
 }

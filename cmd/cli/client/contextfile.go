@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"bytes"
@@ -19,20 +19,20 @@ import (
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
-// contextsVariable is the environment variable that names the contexts file.
-const contextsVariable = "SLIM_CP_CONTEXTS_FILE"
+// ContextsVariable is the environment variable that names the contexts file.
+const ContextsVariable = "SLIM_CP_CONTEXTS_FILE"
 
-// contextsFile is the file of a user's saved contexts.
-type contextsFile struct {
+// ContextsFile is the file of a user's saved contexts.
+type ContextsFile struct {
 	Current  string                  `yaml:"current_context,omitempty"`
-	Contexts map[string]savedContext `yaml:"contexts"`
+	Contexts map[string]SavedContext `yaml:"contexts"`
 
 	path     string // empty if the user has no home directory
 	warnings []string
 }
 
-// savedContext has the addresses and credentials of one cluster.
-type savedContext struct {
+// SavedContext has the addresses and credentials of one cluster.
+type SavedContext struct {
 	Server       string `yaml:"server"`
 	BasicAuth    string `yaml:"basic_auth_creds,omitempty"`
 	TokenFile    string `yaml:"token_file,omitempty"`
@@ -47,39 +47,39 @@ type savedContext struct {
 }
 
 func contextsPath() string {
-	if folder, err := os.UserConfigDir(); err == nil && os.Getenv(contextsVariable) == "" {
+	if folder, err := os.UserConfigDir(); err == nil && os.Getenv(ContextsVariable) == "" {
 		return filepath.Join(folder, "slim-cp", "contexts.yaml")
 	}
-	return os.Getenv(contextsVariable)
+	return os.Getenv(ContextsVariable)
 }
 
-// readContexts reads the contexts file. A missing file means that there are no contexts.
-func readContexts() (contextsFile, error) {
-	contexts := contextsFile{path: contextsPath()}
+// ReadContexts reads the contexts file. A missing file means that there are no contexts.
+func ReadContexts() (ContextsFile, error) {
+	contexts := ContextsFile{path: contextsPath()}
 	warnings, err := input.Format{Syntax: input.Nowhere}.Read(context.Background(), contexts.path, &contexts)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return contextsFile{}, fmt.Errorf("read contexts: %w", err)
+		return ContextsFile{}, fmt.Errorf("read contexts: %w", err)
 	}
 	contexts.warnings = warnings
 	return contexts, nil
 }
 
-// changeContexts locks and reads the contexts file, applies change, and writes the file back.
-func changeContexts(ctx context.Context, change func(*contextsFile) error) (changed bool, err error) {
+// ChangeContexts locks and reads the contexts file, applies change, and writes the file back.
+func ChangeContexts(ctx context.Context, change func(*ContextsFile) error) (changed bool, err error) {
 	if contextsPath() == "" {
-		return false, errors.New("there is no place for contexts: set HOME or " + contextsVariable)
+		return false, errors.New("there is no place for contexts: set HOME or " + ContextsVariable)
 	}
 	unlock, err := userfile.LockFolderOf(ctx, contextsPath())
 	if err != nil {
 		return false, err
 	}
 	defer unlock()
-	file, err := readContexts()
+	file, err := ReadContexts()
 	if err != nil {
 		return false, err
 	}
 	if file.Contexts == nil {
-		file.Contexts = map[string]savedContext{}
+		file.Contexts = map[string]SavedContext{}
 	}
 	current, before := file.Current, maps.Clone(file.Contexts)
 	if err := change(&file); err != nil || file.Current == current && maps.Equal(file.Contexts, before) {
@@ -95,10 +95,10 @@ func changeContexts(ctx context.Context, change func(*contextsFile) error) (chan
 	return true, nil
 }
 
-func (f contextsFile) names() []string { return slices.Sorted(maps.Keys(f.Contexts)) }
+func (f ContextsFile) Names() []string { return slices.Sorted(maps.Keys(f.Contexts)) }
 
-// find returns the context of that name, with relative paths resolved against the file's directory.
-func (f contextsFile) find(name string) (savedContext, error) {
+// Find returns the context of that name, with relative paths resolved against the file's directory.
+func (f ContextsFile) Find(name string) (SavedContext, error) {
 	saved, found := f.Contexts[name]
 	switch {
 	case !found:
@@ -106,11 +106,11 @@ func (f contextsFile) find(name string) (savedContext, error) {
 	case saved.Server == "":
 		return saved, fmt.Errorf("%s: context %q has no server", f.path, name)
 	}
-	saved.resolvePaths(filepath.Dir(f.path))
+	saved.ResolvePaths(filepath.Dir(f.path))
 	return saved, nil
 }
 
-func (s *savedContext) resolvePaths(base string) {
+func (s *SavedContext) ResolvePaths(base string) {
 	for _, path := range []*string{&s.TokenFile, &s.TLS.CAFile, &s.TLS.CertFile, &s.TLS.KeyFile} {
 		if *path != "" && !filepath.IsAbs(*path) {
 			*path = filepath.Join(base, *path)
@@ -119,12 +119,12 @@ func (s *savedContext) resolvePaths(base string) {
 }
 
 // hasServers reports whether every server of a comma-separated list belongs to the context.
-func (s savedContext) hasServers(servers string) bool {
-	own := splitServers(s.Server)
-	return !slices.ContainsFunc(splitServers(servers), func(server string) bool { return !slices.Contains(own, server) })
+func (s SavedContext) hasServers(servers string) bool {
+	own := SplitServers(s.Server)
+	return !slices.ContainsFunc(SplitServers(servers), func(server string) bool { return !slices.Contains(own, server) })
 }
 
-func splitServers(text string) []string {
+func SplitServers(text string) []string {
 	return xslices.Map(strings.Split(text, ","), strings.TrimSpace)
 }
 
@@ -143,7 +143,7 @@ func (c *connectionFlags) applyContext() error {
 	if err != nil || name == "" {
 		return err
 	}
-	saved, err := file.find(name)
+	saved, err := file.Find(name)
 	if err != nil {
 		return err
 	}
@@ -160,23 +160,23 @@ func (c *connectionFlags) applyContext() error {
 		}
 		return true
 	}
-	if takes(serverFlag) {
+	if takes(ServerFlag) {
 		c.server = saved.Server
 	}
-	if saved.BasicAuth+saved.TokenFile+saved.TokenCommand != "" && takes(basicAuthFlag, tokenFileFlag, tokenCommandFlag) {
+	if saved.BasicAuth+saved.TokenFile+saved.TokenCommand != "" && takes(BasicAuthFlag, TokenFileFlag, TokenCommandFlag) {
 		c.basicAuth, c.tokenFile, c.tokenCommand = saved.BasicAuth, saved.TokenFile, saved.TokenCommand
 	}
-	if (saved.TLS.CAFile != "" || saved.TLS.SkipVerify) && takes(caFileFlag, skipVerifyFlag) {
+	if (saved.TLS.CAFile != "" || saved.TLS.SkipVerify) && takes(CAFileFlag, SkipVerifyFlag) {
 		c.caFile, c.skipVerify = saved.TLS.CAFile, saved.TLS.SkipVerify
 	}
 	// Keep the context's CA even if --tls.insecure_skip_verify=false overrides its settings: that flag
 	// names no CA, and must not turn TLS off.
 	c.caFile = cmp.Or(c.caFile, saved.TLS.CAFile)
 	c.savedContextUsesTLS = saved.TLS.SkipVerify
-	if saved.TLS.ServerName != "" && takes(serverNameFlag) {
+	if saved.TLS.ServerName != "" && takes(ServerNameFlag) {
 		c.serverName = saved.TLS.ServerName
 	}
-	if saved.TLS.CertFile+saved.TLS.KeyFile != "" && takes(certFileFlag, keyFileFlag) {
+	if saved.TLS.CertFile+saved.TLS.KeyFile != "" && takes(CertFileFlag, KeyFileFlag) {
 		c.certFile, c.keyFile = saved.TLS.CertFile, saved.TLS.KeyFile
 	}
 	return nil

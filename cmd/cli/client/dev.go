@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"cmp"
@@ -31,7 +31,7 @@ type devFallback struct {
 // Endpoints returns the servers that a command connects to: the configured ones, or else the socket of
 // this machine's replica, or else the default server. If the default server refuses connections and a dev
 // cluster runs, it returns that cluster's replicas.
-func (c *Client) Endpoints(command *cobra.Command) ([]endpoint, error) {
+func (c *Client) Endpoints(command *cobra.Command) ([]Endpoint, error) {
 	c.flags.tokenProgram = cmp.Or(c.flags.tokenProgram, &tokenProgram{})
 	endpoints, err := c.flags.resolve(command.Context(), command.Flags(), c.program, c.defaultServer)
 	if err != nil {
@@ -41,7 +41,7 @@ func (c *Client) Endpoints(command *cobra.Command) ([]endpoint, error) {
 		c.warnedOfFiles = true
 		output.Warn(command, endpoints[0].warnings...)
 	}
-	_, needsPort := command.Annotations[needsPortAnnotation]
+	_, needsPort := command.Annotations[NeedsPortAnnotation]
 	if c.program.triesLocalSocket && c.defaultServer == DefaultServer && !needsPort {
 		endpoints[0] = tryLocalSocket(command.Context(), endpoints[0])
 	}
@@ -58,7 +58,7 @@ func (c *Client) Endpoints(command *cobra.Command) ([]endpoint, error) {
 		fmt.Fprint(command.ErrOrStderr(), c.dev.notice)
 		c.dev.notice = ""
 	}
-	return xslices.Map(c.dev.servers, func(address string) endpoint {
+	return xslices.Map(c.dev.servers, func(address string) Endpoint {
 		replica := endpoints[0]
 		replica.Address, replica.Authorization = address, "" // The user's credentials are meant for another control plane, not the dev cluster.
 		return replica
@@ -75,7 +75,7 @@ func (c *Client) DevConsoleURL() string { return c.dev.consoleURL }
 // findDevCluster returns a running dev cluster to use in place of the endpoint. It does so only for the
 // default endpoint without TLS, and only if that endpoint refuses connections. It never does so in place
 // of this machine's replica, whose death the dev cluster's answers would hide.
-func findDevCluster(ctx context.Context, usual endpoint) (devsocket.Cluster, bool) {
+func findDevCluster(ctx context.Context, usual Endpoint) (devsocket.Cluster, bool) {
 	if !usual.isDefault || usual.TLS != nil || usual.deadLocalSocket {
 		return devsocket.Cluster{}, false
 	}
@@ -95,8 +95,8 @@ func findDevCluster(ctx context.Context, usual endpoint) (devsocket.Cluster, boo
 func DevPort(ctx context.Context) int {
 	var connection connectionFlags
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-	connection.define(flags, slimCPProgram, DefaultServer)
-	if endpoints, err := connection.resolve(ctx, flags, slimCPProgram, DefaultServer); err == nil {
+	connection.define(flags, SlimCP, DefaultServer)
+	if endpoints, err := connection.resolve(ctx, flags, SlimCP, DefaultServer); err == nil {
 		if cluster, found := findDevCluster(ctx, tryLocalSocket(ctx, endpoints[0])); found {
 			return cluster.Port
 		}

@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"context"
@@ -20,7 +20,7 @@ import (
 // callError is the error of a call that the control plane refused or did not answer.
 type callError struct {
 	action string
-	server endpoint
+	server Endpoint
 	// skipped are the servers that were tried first and were unavailable.
 	skipped []skippedServer
 	// timeout is how long the call was allowed to take.
@@ -53,7 +53,7 @@ func (e *callError) Error() string {
 	}
 	text += e.outcome()
 	if code := status.Code(e.cause); code == codes.Unavailable || code == codes.DeadlineExceeded {
-		text += e.server.expiredCertificateNote()
+		text += e.server.ExpiredCertificateNote()
 	}
 	return text
 }
@@ -112,13 +112,13 @@ var servicesOfEveryVersion = []string{
 
 // connectionHint guesses why a connection could not be established. A server that requires TLS or a
 // client certificate signals that only by closing the connection.
-func (e endpoint) connectionHint(failure dial.CallFailure, program Program) string {
+func (e Endpoint) connectionHint(failure dial.CallFailure, program Program) string {
 	own, now := e.firstExpiringCertificate(), time.Now()
 	switch {
 	case e.deniedLocalSocket:
-		return "use a context with your credentials, or sudo for " + localSocket
+		return "use a context with your credentials, or sudo for " + LocalSocket
 	case e.deadLocalSocket && !failure.HungUp:
-		return "this machine's replica is not running: nothing listens at " + localSocket
+		return "this machine's replica is not running: nothing listens at " + LocalSocket
 	case e.TLS == nil && failure.HungUp:
 		return "the server may want TLS: " + program.tlsHint + "; or this is not its northbound port"
 	case e.TLS == nil:
@@ -128,11 +128,11 @@ func (e endpoint) connectionHint(failure dial.CallFailure, program Program) stri
 	case failure.NotTLS:
 		return "the server may not speak TLS: ask http://" + e.Address
 	case failure.WrongName:
-		return fmt.Sprintf("--%s names what the certificate has to hold, if that is not the host", serverNameFlag)
+		return fmt.Sprintf("--%s names what the certificate has to hold, if that is not the host", ServerNameFlag)
 	case failure.UnknownAuthority:
-		return fmt.Sprintf("--%s names the file with the CA to trust", caFileFlag)
+		return fmt.Sprintf("--%s names the file with the CA to trust", CAFileFlag)
 	case failure.HungUp && len(e.TLS.Certificates) == 0:
-		return fmt.Sprintf("the server may want a client certificate: see --%s and --%s", certFileFlag, keyFileFlag)
+		return fmt.Sprintf("the server may want a client certificate: see --%s and --%s", CertFileFlag, KeyFileFlag)
 	case own != nil && now.Before(own.NotBefore) && (failure.HungUp || failure.Alert):
 		return fmt.Sprintf("your client certificate is not valid before %s: check the clocks", own.NotBefore.UTC().Format(time.RFC1123))
 	case own != nil && (failure.HungUp || failure.Alert):

@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"context"
@@ -21,10 +21,10 @@ type API struct {
 	slimcppb.SidecarServiceClient
 	slimcppb.RowServiceClient
 
-	server endpoint
+	server Endpoint
 }
 
-func newAPI(connection *grpc.ClientConn, asked endpoint) API {
+func newAPI(connection *grpc.ClientConn, asked Endpoint) API {
 	return API{
 		controlplanepb.NewControlPlaneServiceClient(connection),
 		slimcppb.NewClusterServiceClient(connection),
@@ -38,8 +38,8 @@ func newAPI(connection *grpc.ClientConn, asked endpoint) API {
 	}
 }
 
-// unaryMethod is a unary RPC of API, as a method expression such as API.GetNode.
-type unaryMethod[Request, Response any] func(API, context.Context, *Request, ...grpc.CallOption) (*Response, error)
+// UnaryMethod is a unary RPC of API, as a method expression such as API.GetNode.
+type UnaryMethod[Request, Response any] func(API, context.Context, *Request, ...grpc.CallOption) (*Response, error)
 
-// streamMethod is a method of API that answers with a stream.
-type streamMethod[Request, Entry any] func(API, context.Context, *Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Entry], error)
+// StreamMethod is a method of API that answers with a stream.
+type StreamMethod[Request, Entry any] func(API, context.Context, *Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Entry], error)

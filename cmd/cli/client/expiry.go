@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"context"
@@ -15,10 +15,10 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// clusterStatusWithExpiry fetches the status of the cluster. It also returns warnings about the expiry
+// ClusterStatusWithExpiry fetches the status of the cluster. It also returns warnings about the expiry
 // of certificates that only the client can check: its own certificate, and the CA by which it trusts
 // the replica.
-func clusterStatusWithExpiry(ctx context.Context, api API) (answer *slimcppb.ClusterStatusResponse, warnings []string, err error) {
+func ClusterStatusWithExpiry(ctx context.Context, api API) (answer *slimcppb.ClusterStatusResponse, warnings []string, err error) {
 	var replica peer.Peer
 	answer, err = api.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{}, grpc.Peer(&replica))
 	now := time.Now()
@@ -31,21 +31,21 @@ func clusterStatusWithExpiry(ctx context.Context, api API) (answer *slimcppb.Clu
 	return answer, warnings, err
 }
 
-// expiredCertificateNote returns a suffix for the error of an unanswered call if the client's
+// ExpiredCertificateNote returns a suffix for the error of an unanswered call if the client's
 // certificate has expired, and otherwise "". The suffix also mentions the replicas' certificates: they
 // usually expire on the same day, and a replica without a valid certificate accepts no connection.
-func (e endpoint) expiredCertificateNote() string {
+func (e Endpoint) ExpiredCertificateNote() string {
 	own, now := e.firstExpiringCertificate(), time.Now()
 	if own == nil || !now.After(own.NotAfter) {
 		return ""
 	}
 	return fmt.Sprintf("; your client certificate %s, and those of the replicas may have too: renew them, and see --%s",
-		auth.DescribeExpiry(own, now), certFileFlag)
+		auth.DescribeExpiry(own, now), CertFileFlag)
 }
 
 // firstExpiringCertificate returns the certificate in the client's chain that expires first, or nil if the client
 // presents none.
-func (e endpoint) firstExpiringCertificate() *x509.Certificate {
+func (e Endpoint) firstExpiringCertificate() *x509.Certificate {
 	if e.TLS == nil || len(e.TLS.Certificates) == 0 {
 		return nil
 	}

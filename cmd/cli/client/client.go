@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"context"
@@ -27,9 +27,9 @@ type Client struct {
 	warnedOfFiles bool // true once the warnings about the client's files are printed
 }
 
-// NewClient returns a client for a program. It reads no file and opens no connection before the first call.
+// New returns a client for a program. It reads no file and opens no connection before the first call.
 // defaultServer is asked if no flag, environment variable or file names a server.
-func NewClient(program Program, defaultServer string) *Client {
+func New(program Program, defaultServer string) *Client {
 	return &Client{program: program, defaultServer: defaultServer}
 }
 
@@ -67,8 +67,8 @@ func (c *Client) connectServers(
 	ctx, cancel := context.WithTimeout(command.Context(), limit)
 	defer cancel()
 	var fresh staleReadInfo
-	if wantsStale(command) {
-		ctx, options = staleContext(ctx), append(options, grpc.WithStatsHandler(statsObserver(fresh.record)))
+	if WantsStale(command) {
+		ctx, options = StaleContext(ctx), append(options, grpc.WithStatsHandler(statsObserver(fresh.record)))
 	}
 	if c.program.reportsChanges {
 		options = append(options, grpc.WithStatsHandler(statsObserver(c.report.record)))
@@ -86,7 +86,7 @@ func (c *Client) connectServers(
 
 // Fetch connects to the control plane, calls a unary RPC that reads state, and returns the response.
 func (c *Client) Fetch[Request, Response any](
-	command *cobra.Command, action string, request *Request, call unaryMethod[Request, Response],
+	command *cobra.Command, action string, request *Request, call UnaryMethod[Request, Response],
 ) (answer *Response, err error) {
 	err = c.Connect(command, 0, action, func(ctx context.Context, api API) (err error) {
 		answer, err = call(api, ctx, request)
@@ -97,10 +97,10 @@ func (c *Client) Fetch[Request, Response any](
 
 // FetchAll calls a server-streaming RPC that reads state, and returns all entries.
 func (c *Client) FetchAll[Request, Entry any](
-	command *cobra.Command, action string, request *Request, call streamMethod[Request, Entry],
+	command *cobra.Command, action string, request *Request, call StreamMethod[Request, Entry],
 ) (entries []*Entry, err error) {
 	err = c.Connect(command, 0, action, func(ctx context.Context, api API) (err error) {
-		entries, err = receiveAll(call(api, ctx, request))
+		entries, err = ReceiveAll(call(api, ctx, request))
 		return err
 	})
 	return entries, err

@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"context"
@@ -20,8 +20,8 @@ import (
 // connectTimeout is how long one of several servers has to accept a connection before the next server is tried.
 const connectTimeout = 2 * time.Second
 
-// endpoint is a server that a command connects to, with the settings for the connection.
-type endpoint struct {
+// Endpoint is a server that a command connects to, with the settings for the connection.
+type Endpoint struct {
 	dial.Endpoint
 	// warnings are about the files from which the endpoint's settings were read.
 	warnings []string
@@ -40,7 +40,7 @@ type endpoint struct {
 
 // serverPool sends calls to the first available of several endpoints. It is not safe for concurrent use.
 type serverPool struct {
-	endpoints   []endpoint
+	endpoints   []Endpoint
 	options     []grpc.DialOption
 	timeout     time.Duration      // for all calls together
 	connections []*grpc.ClientConn // by endpoint index; each is nil until first used
@@ -53,11 +53,11 @@ type serverPool struct {
 
 // skippedServer is a server that was unavailable, with its error.
 type skippedServer struct {
-	server endpoint
+	server Endpoint
 	cause  error
 }
 
-func newServerPool(endpoints []endpoint, limit time.Duration, options ...grpc.DialOption) *serverPool {
+func newServerPool(endpoints []Endpoint, limit time.Duration, options ...grpc.DialOption) *serverPool {
 	return &serverPool{endpoints: endpoints, timeout: limit, options: options, connections: make([]*grpc.ClientConn, len(endpoints))}
 }
 
@@ -70,7 +70,7 @@ func (s *serverPool) close() {
 }
 
 // current returns the endpoint that the last call reached, or tried last.
-func (s *serverPool) current() endpoint { return s.endpoints[s.currentIndex] }
+func (s *serverPool) current() Endpoint { return s.endpoints[s.currentIndex] }
 
 // call runs a call against one server after the other, until a server is available or all have been tried.
 func (s *serverPool) call(ctx context.Context, call func(context.Context, API) error) error {
@@ -118,15 +118,15 @@ func (e *noFailoverError) Error() string              { return e.cause.Error() }
 func (e *noFailoverError) Unwrap() error              { return e.cause }
 func (e *noFailoverError) GRPCStatus() *status.Status { return status.Convert(e.cause) }
 
-// singleServerAnnotation is the cobra annotation of a command that acts on the very replica to which it
+// SingleServerAnnotation is the cobra annotation of a command that acts on the very replica to which it
 // connects, and so accepts only one server.
-const singleServerAnnotation = "about-the-replica"
+const SingleServerAnnotation = "about-the-replica"
 
-// checkSingleServer returns a usage error if a command with singleServerAnnotation is given several servers.
-func checkSingleServer(command *cobra.Command, endpoints []endpoint) error {
-	if _, one := command.Annotations[singleServerAnnotation]; !one || len(endpoints) == 1 {
+// checkSingleServer returns a usage error if a command with SingleServerAnnotation is given several servers.
+func checkSingleServer(command *cobra.Command, endpoints []Endpoint) error {
+	if _, one := command.Annotations[SingleServerAnnotation]; !one || len(endpoints) == 1 {
 		return nil
 	}
-	addresses := xslices.Map(endpoints, func(each endpoint) string { return each.Address })
+	addresses := xslices.Map(endpoints, func(each Endpoint) string { return each.Address })
 	return exit.UsageErrorf("%q is about the replica that is asked: name one instead of %s", command.CommandPath(), strings.Join(addresses, ","))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/cmd/cli/generate"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
@@ -40,7 +41,7 @@ func replicaConfigCommand(printer *output.Printer) *cobra.Command {
 	explain := verbCommand("explain [KEY]", "Show the meaning and default of a key, or of all keys in a section", func(command *cobra.Command, args []string) error {
 		return explainKey(printer, command, strings.Join(args, ""))
 	}, configKeyNames)
-	return nounCommand(&cobra.Command{Use: "config", Short: `Write the files of a cluster ("config generate"), and check them`}, check, explain, generateCommand())
+	return nounCommand(&cobra.Command{Use: "config", Short: `Write the files of a cluster ("config generate"), and check them`}, check, explain, generate.NewCommand())
 }
 
 // configFileFlag names the configuration file of a replica or a sidecar.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/join"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/rows"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -50,7 +51,7 @@ func groupCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 		return removeGroup(c, printer, command, args[0])
 	})
 	group := nounCommand(&cobra.Command{Use: "group", Short: `Add a site ("group invite", "group join"), and manage the groups`},
-		list, addGroupCommand(c, printer), remove, forgetGroupCommand(c, printer), inviteCommand(c, printer), joinGroupCommand(c))
+		list, addGroupCommand(c, printer), remove, forgetGroupCommand(c, printer), inviteCommand(c, printer), join.NewCommand(c.FileReadContext))
 	group.AddCommand(evictionCommands(c, printer, "Group", "NAME", groupNames(c))...)
 	return group
 }

@@ -2,10 +2,8 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -23,8 +21,6 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
-	"github.com/slim-cp/slim-cp/internal/files/input"
-	"github.com/slim-cp/slim-cp/internal/network/dial"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -96,36 +92,13 @@ func addAddressesAndCAs(c *client.Client, command *cobra.Command, line *slimcppb
 			caFile, caSource = generated.CAFile, addressSource
 		}
 	}
-	if line.Addresses, err = tlsAddresses(addresses); err != nil {
+	if line.Addresses, err = site.TLSAddresses(addresses); err != nil {
 		return exit.UsageErrorf("%s: %v", addressSource, err)
 	}
-	if line.Authorities, err = readAuthorities(ctx, caFile); err != nil {
+	if line.Authorities, err = site.ReadAuthorities(ctx, caFile); err != nil {
 		return fmt.Errorf("%s: %w", caSource, err)
 	}
 	return nil
-}
-
-// tlsAddresses parses addresses into HOST:PORT form. It fails if there are none, or if one is invalid,
-// plain-text or a Unix socket.
-func tlsAddresses(texts []string) (addresses []string, err error) {
-	for _, text := range texts {
-		if address, scheme, err := dial.Parse(text); err == nil && scheme != dial.SchemePlain && !dial.IsUnix(address) {
-			addresses = append(addresses, address)
-		}
-	}
-	if len(texts) == 0 || len(addresses) < len(texts) {
-		return nil, errors.New("give HOST:PORT of the southbound port, as the site reaches it by TLS")
-	}
-	return addresses, nil
-}
-
-// readAuthorities returns the certificates of a file in DER, and never a private key that is in the same file.
-func readAuthorities(ctx context.Context, path string) ([][]byte, error) {
-	if path == "" {
-		return nil, nil
-	}
-	certificates, err := input.ReadCertificates(ctx, path)
-	return xslices.Map(certificates, func(certificate *x509.Certificate) []byte { return certificate.Raw }), err
 }
 
 func invite(c *client.Client, printer *output.Printer, command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {

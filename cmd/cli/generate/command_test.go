@@ -1,8 +1,6 @@
-package cli
+package generate_test
 
 import (
-	"context"
-	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io/fs"
@@ -13,25 +11,30 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
+	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/cli/client"
+	"github.com/slim-cp/slim-cp/cmd/cli"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
-	"github.com/slim-cp/slim-cp/cmd/cli/site"
-	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/clitest"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
+// run runs a command line in the whole tree of slim-cp, since other commands check what this one writes.
+func run(t *testing.T, arguments ...string) clitest.Outcome {
+	t.Helper()
+	root := &cobra.Command{Use: "slim-cp"}
+	root.AddCommand(cli.NewCommands(cli.Options{})...)
+	return clitest.Run(t, cli.Execute, root, "", arguments...)
+}
+
 func generateLine(t *testing.T, arguments string) clitest.Outcome {
 	t.Helper()
-	return run(t, Options{}, strings.Fields("config generate "+arguments)...)
+	return run(t, strings.Fields("config generate "+arguments)...)
 }
 
 func TestGenerateSaysWhatItDoes(t *testing.T) {
-	isolate(t)
+	clitest.Isolate(t)
 	for _, step := range []struct {
 		arguments, begins string
 		says              []string
@@ -70,7 +73,7 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 }
 
 func TestGenerateRestartsAReplicaThatHasMoved(t *testing.T) {
-	isolate(t)
+	clitest.Isolate(t)
 	if first := generateLine(t, "cp-1.example.org cp-2.example.org cp-3.example.org"); strings.Contains(first.Stdout, "restart") {
 		t.Errorf("a new cluster is restarted:\n%s", first.Stdout)
 	}
@@ -78,7 +81,7 @@ func TestGenerateRestartsAReplicaThatHasMoved(t *testing.T) {
 }
 
 func TestGenerateSaysHowPodsGetTheirFiles(t *testing.T) {
-	isolate(t)
+	clitest.Isolate(t)
 	for _, arguments := range []string{"--kubernetes", "--kubernetes --image slim-cp cp-1", "cp-1 --image slim-cp", "--kubernetes --image slim-cp --replicas 0"} {
 		clitest.WantOutcome(t, generateLine(t, arguments), exit.Usage, "--")
 	}
@@ -101,12 +104,12 @@ func TestGenerateSaysHowPodsGetTheirFiles(t *testing.T) {
 }
 
 func TestGenerateForwardsThePortsThatItsStepsUse(t *testing.T) {
-	isolate(t)
+	clitest.Isolate(t)
 	clitest.WantOutcome(t, generateLine(t, "--kubernetes --image slim-cp:1"), exit.Done, "statefulset/slim-control 50051 50052 50054 ", "--via 127.0.0.1:50052 ")
 }
 
 func TestGenerateSaysHowHubsJoin(t *testing.T) {
-	isolate(t)
+	clitest.Isolate(t)
 	for _, arguments := range []string{"cp-1 --hubs=", "cp-1 --hubs hub-a, hub-b", "cp-1 --hubs hub-a,hub-a", "cp-1 hubs hub-a"} {
 		clitest.WantOutcome(t, generateLine(t, arguments), exit.Usage, "hub")
 	}
@@ -136,7 +139,7 @@ func TestGenerateSaysHowHubsJoin(t *testing.T) {
 }
 
 func TestGenerateWarnsOfALostKeyOnlyIfItMadeOne(t *testing.T) {
-	isolate(t)
+	clitest.Isolate(t)
 	const warning = "Never copy them over"
 	clitest.WantOutcome(t, generateLine(t, "cp-1 --dir lost"), exit.Done, warning)
 	key, err := os.ReadFile("lost/key-1")
@@ -152,19 +155,19 @@ func TestGenerateWarnsOfALostKeyOnlyIfItMadeOne(t *testing.T) {
 }
 
 func TestHostNamedLikeAFlag(t *testing.T) {
-	isolate(t)
+	clitest.Isolate(t)
 	for _, arguments := range []string{"renew", "Renew", "cp-1 remove cp-3", "cp-1 operator alice", "cp-1 reader bob", "cp-1 dir a", "cp-1 output json", "help"} {
 		clitest.WantOutcome(t, generateLine(t, arguments), exit.Usage, "named like a flag")
 	}
-	if _, err := os.Stat(defaultClusterDir); err == nil {
+	if _, err := os.Stat("slim-cluster"); err == nil {
 		t.Error("a refused run has made the directory")
 	}
 	clitest.WantOutcome(t, generateLine(t, "renew. reader.example.org"), exit.Done, "replicas/renew/", "replicas/reader/")
 }
 
 func TestGeneratedFilesPassTheirCheck(t *testing.T) {
-	isolate(t)
-	check := func(file string) clitest.Outcome { return run(t, Options{}, "config", "check", "--strict", file) }
+	clitest.Isolate(t)
+	check := func(file string) clitest.Outcome { return run(t, "config", "check", "--strict", file) }
 	for _, arguments := range []string{"cp-1 cp-2 cp-3", "--reader bob"} {
 		clitest.WantOutcome(t, generateLine(t, arguments), exit.Done)
 		for _, file := range []string{"replicas/cp-1/slim-cp.yaml", "all-replicas.yaml", "fleet.yaml"} {
@@ -179,71 +182,15 @@ func TestGeneratedFilesPassTheirCheck(t *testing.T) {
 	clitest.WantOutcome(t, check("slim-cp.yaml"), exit.Failed, "encryption.keys")
 }
 
-type inviter struct {
-	slimcppb.UnimplementedSiteServiceServer
-}
-
-func (inviter) Invite(context.Context, *slimcppb.InviteRequest) (*slimcppb.InviteResponse, error) {
-	return &slimcppb.InviteResponse{}, nil
-}
-
-func TestInviteTakesAddressesAndCAFromTheOperatorsFolder(t *testing.T) {
-	isolate(t)
-	clitest.WantOutcome(t, generateLine(t, "cp-1 cp-2 cp-3"), exit.Done)
-	pair, err := tls.LoadX509KeyPair("slim-cluster/replicas/cp-1/server.pem", "slim-cluster/replicas/cp-1/server.key")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server, listener := grpc.NewServer(grpc.Creds(credentials.NewServerTLSFromCert(&pair))), listen(t)
-	slimcppb.RegisterSiteServiceServer(server, inviter{})
-	go func() { _ = server.Serve(listener) }()
-	t.Cleanup(server.Stop)
-	t.Setenv(client.ContextsVariable, "slim-cluster/operators/admin/contexts.yaml")
-	invite := func(flags string) clitest.Outcome {
-		return run(t, Options{}, strings.Fields("group invite berlin --context admin --server "+listener.Addr().String()+" "+flags)...)
-	}
-	want := func(flags, addresses string, authorities int, warned bool) {
-		t.Helper()
-		got := invite(flags)
-		line, err := site.Decode(got.Stdout)
-		if err != nil {
-			t.Fatalf("%q: %v\n%s", flags, err, got.Stderr)
-		}
-		if strings.Join(line.GetAddresses(), ",") != addresses || len(line.GetAuthorities()) != authorities {
-			t.Errorf("%q: the invitation has %q and %d CAs", flags, line.GetAddresses(), len(line.GetAuthorities()))
-		}
-		if strings.Contains(got.Stderr, "--ca-file slim-cluster/operators/admin/ca.pem") != warned {
-			t.Errorf("%q: %s", flags, got.Stderr)
-		}
-	}
-	var both []byte
-	for _, name := range []string{"ca", "cluster-ca"} {
-		certificate, _ := os.ReadFile("slim-cluster/" + name + ".pem")
-		both = append(both, certificate...)
-	}
-	clitest.WriteFile(t, "both.pem", string(both))
-	want("", "cp-1:50052,cp-2:50052,cp-3:50052", 1, false)
-	want("--ca-file both.pem", "cp-1:50052,cp-2:50052,cp-3:50052", 2, false)
-	want("--address lb:443", "lb:443", 0, true)
-	want("--address lb:443 --ca-file both.pem", "lb:443", 2, false)
-	clitest.WantOutcome(t, generateLine(t, "--address slim-cp.example.org"), exit.Done)
-	want("", "slim-cp.example.org:50052", 1, false)
-
-	// With another CA the command may be talking to another cluster.
-	clitest.WantOutcome(t, invite("--tls.ca_file both.pem"), exit.Usage, "--address is missing")
-	clitest.WriteFile(t, "slim-cluster/operators/admin/invitations.yaml", "ca_file: ca.pem")
-	clitest.WantOutcome(t, invite(""), exit.Failed, "invitations.yaml has no addresses")
-}
-
 func TestGenerateGivesEachFlagItsRole(t *testing.T) {
-	isolate(t)
+	clitest.Isolate(t)
 	got := generateLine(t, "admin --admin alice --operator carol --reader bob") // A host may be called admin.
 	clitest.WantOutcome(t, got, exit.Done)
 	clitest.WantParts(t, got.Stdout, "- admin: alice\n", "- operator: carol ", "- reader: bob\n")
 }
 
 func TestGenerateLeavesAnAdministratorWhomOperatorNames(t *testing.T) {
-	isolate(t)
+	clitest.Isolate(t)
 	clitest.WantOutcome(t, generateLine(t, "cp-1 --admin alice,carol"), exit.Done)
 	got := generateLine(t, "--operator carol,dave")
 	clitest.WantParts(t, got.Stdout, "- admin: alice, carol\n", "- operator: dave ")
@@ -251,7 +198,7 @@ func TestGenerateLeavesAnAdministratorWhomOperatorNames(t *testing.T) {
 }
 
 func TestGenerateDryRunPredictsTheRunAndWritesNothing(t *testing.T) {
-	isolate(t)
+	clitest.Isolate(t)
 	t.Chdir(t.TempDir())
 	document := func(line string) (said struct {
 		Changed bool

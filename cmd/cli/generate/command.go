@@ -1,4 +1,4 @@
-package cli
+package generate
 
 import (
 	"errors"
@@ -21,7 +21,8 @@ const defaultClusterDir = "slim-cluster"
 // podFlags are the flags of "config generate" that apply to a cluster in Kubernetes.
 var podFlags = []string{"kubernetes", "image", "namespace", "replicas"}
 
-func generateCommand() *cobra.Command {
+// NewCommand builds "slim-cp config generate".
+func NewCommand() *cobra.Command {
 	var request clusterfiles.Request
 	var dir string
 	command := &cobra.Command{
@@ -53,7 +54,7 @@ func generateCommand() *cobra.Command {
 			if !command.Flags().Changed("dir") && clusterfiles.IsGenerated(".") {
 				dir = "."
 			}
-			return generate(command, dir, request)
+			return run(command, dir, request)
 		},
 	}
 	flags := command.Flags()
@@ -91,7 +92,7 @@ func refuseFlagsAsHosts(command *cobra.Command, hosts []string) error {
 	return nil
 }
 
-func generate(command *cobra.Command, dir string, request clusterfiles.Request) error {
+func run(command *cobra.Command, dir string, request clusterfiles.Request) error {
 	switch err := request.Normalize(); {
 	case err != nil:
 		return exit.UsageErrorf("%w", err)

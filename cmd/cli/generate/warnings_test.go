@@ -1,4 +1,4 @@
-package cli
+package generate_test
 
 import (
 	"os"
@@ -18,7 +18,7 @@ const (
 // generateWith makes a directory, and runs the command again with some shared settings.
 func generateWith(t *testing.T, first, settings string) clitest.Outcome {
 	t.Helper()
-	isolate(t)
+	clitest.Isolate(t)
 	clitest.WantOutcome(t, generateLine(t, first), exit.Done)
 	clitest.WriteFile(t, "slim-cluster/all-replicas.yaml", settings)
 	got := generateLine(t, "")
@@ -120,7 +120,7 @@ func TestGenerateSendsSettingsOfTheFleetToItsFile(t *testing.T) {
 
 	generateWith(t, onMachines, "{sessions: {hold: 72h}, topology: {registration_auth: {type: spire, socket_path: /a}}}")
 	// A strict check that passed before these warnings must go on passing.
-	clitest.WantOutcome(t, run(t, Options{}, "config", "check", "--strict", "slim-cluster/all-replicas.yaml"), exit.Done)
+	clitest.WantOutcome(t, run(t, "config", "check", "--strict", "slim-cluster/all-replicas.yaml"), exit.Done)
 	clitest.WriteFile(t, "slim-cluster/fleet.yaml", "{sessions: {hold: 72h}, topology: {registration_auth: {type: spire, socket_path: keep}}}")
 	if got := generateLine(t, ""); got.Stderr != "" {
 		t.Errorf("both files say the same: %s", got.Stderr)

@@ -1,4 +1,4 @@
-package cli
+package generate_test
 
 import (
 	"strings"
@@ -8,7 +8,7 @@ import (
 )
 
 func TestADryRunNamesTheReplicasToRestartOnlyInAnExistingCluster(t *testing.T) {
-	isolate(t)
+	clitest.Isolate(t)
 	const hosts, restart = "cp-1.example cp-2.example cp-3.example", "would have to be started or restarted: "
 	if got := generateLine(t, hosts+" --dry-run").Stdout; strings.Contains(got, restart) {
 		t.Errorf("for a new cluster:\n%s", got)

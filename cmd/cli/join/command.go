@@ -1,4 +1,4 @@
-package cli
+package join
 
 import (
 	"cmp"
@@ -52,7 +52,9 @@ type groupJoin struct {
 	changed bool
 }
 
-func joinGroupCommand(c *client.Client) *cobra.Command {
+// NewCommand builds "slim-cp group join". newContext returns the context in which it works, which ends
+// after --timeout.
+func NewCommand(newContext func(*cobra.Command) (context.Context, context.CancelFunc)) *cobra.Command {
 	var j groupJoin
 	command := &cobra.Command{
 		Use:   "join INVITATION",
@@ -66,7 +68,7 @@ func joinGroupCommand(c *client.Client) *cobra.Command {
 		Args: cmdline.NamedArgs("INVITATION"), ValidArgsFunction: cobra.NoFileCompletions,
 		Annotations: map[string]string{client.OwnAddressAnnotation: ""},
 		RunE: func(command *cobra.Command, args []string) error {
-			ctx, cancel := c.FileReadContext(command)
+			ctx, cancel := newContext(command)
 			defer cancel()
 			line, err := readInvitation(ctx, args[0])
 			if err == nil {
@@ -134,14 +136,14 @@ func readInvitation(ctx context.Context, argument string) (*slimcppb.InvitationL
 // is used up.
 func (j *groupJoin) checkInput(ctx context.Context, line *slimcppb.InvitationLine) (err error) {
 	j.Group, j.Authorities, j.LinkAuthorities = line.GetGroup(), line.GetAuthorities(), line.GetAuthorities()
-	if j.Addresses, err = tlsAddresses(line.GetAddresses()); err != nil {
+	if j.Addresses, err = site.TLSAddresses(line.GetAddresses()); err != nil {
 		return errors.New("the invitation has a wrong address")
 	}
 	if err := j.checkFlags(); err != nil {
 		return err
 	}
 	if j.linkCAFile != "" {
-		if j.LinkAuthorities, err = readAuthorities(ctx, j.linkCAFile); err != nil {
+		if j.LinkAuthorities, err = site.ReadAuthorities(ctx, j.linkCAFile); err != nil {
 			return fmt.Errorf("--link-ca-file: %w", err)
 		}
 		if j.linkCAFile, err = filepath.Abs(j.linkCAFile); err != nil {

@@ -23,7 +23,9 @@ func auditCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 }
 
 func changeListing() output.Listing {
-	return output.Listing{DocumentKey: "changes", Columns: "TIME WHO PROOF FROM CHANGE RESULT INDEX REQUEST_ID", WideColumns: "PROOF FROM INDEX REQUEST_ID"}
+	return output.Listing{
+		DocumentKey: "changes", Columns: "TIME WHO PROOF FROM CHANGE RESULT INDEX REQUEST_ID", WideColumns: "PROOF FROM INDEX REQUEST_ID",
+	}
 }
 
 func listChanges(l *lister, command *cobra.Command) error {
@@ -42,7 +44,8 @@ func listChanges(l *lister, command *cobra.Command) error {
 		if from.GetAction() == fleetdoc.AuditAction {
 			subject, keys = fleetdoc.CutSummary(subject)
 		}
-		added := list.Add(change, output.NanosText(change.GetTimeUnixNanos()), who, output.OrAbsent(from.GetProof()), output.OrAbsent(from.GetAddress()),
+		added := list.Add(change, output.NanosText(change.GetTimeUnixNanos()), who,
+			output.OrAbsent(from.GetProof()), output.OrAbsent(from.GetAddress()),
 			strings.TrimSpace(from.GetAction()+" "+subject), cmp.Or(change.GetErrorName(), "done"),
 			strconv.FormatUint(change.GetIndex(), 10), output.OrAbsent(change.GetRequestId()))
 		added.Name = change.GetRequestId()

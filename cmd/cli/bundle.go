@@ -65,7 +65,8 @@ func debugCommand(c *client.Client) *cobra.Command {
 				return fmt.Errorf("save the bundle: %w", err)
 			}
 			output.Warn(command, b.problems...)
-			return output.Print(command, fmt.Sprintf("Saved %s with %d files\n", path, len(b.files)), map[string]any{"file": path, "problems": b.problems}, path)
+			text := fmt.Sprintf("Saved %s with %d files\n", path, len(b.files))
+			return output.Print(command, text, map[string]any{"file": path, "problems": b.problems}, path)
 		},
 	})
 }

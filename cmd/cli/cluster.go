@@ -50,7 +50,8 @@ func initCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 				return err
 			}
 			replica := answer.GetReplicaId()
-			text := fmt.Sprintf("Replica %s is a member of the cluster%s\n", replicaLabel(printer, replica), printer.OnlyWide(" %s", answer.GetClusterId()))
+			text := fmt.Sprintf("Replica %s is a member of the cluster%s\n",
+				replicaLabel(printer, replica), printer.OnlyWide(" %s", answer.GetClusterId()))
 			if answer.GetCreated() {
 				text += "It has made a new cluster. If it was meant to return to an existing one, " +
 					"stop it, set its data directory aside, and use \"cluster join\".\n"
@@ -88,7 +89,8 @@ func joinCluster(c *client.Client, printer *output.Printer, command *cobra.Comma
 	case err != nil && last != nil && !last.GetDone():
 		// Progress arrives only after the cluster has admitted the replica. So the join succeeded, and
 		// only the wait until the replica becomes a voter failed.
-		return exit.WithCode(exit.UnknownOutcome, fmt.Errorf("%s joined, does not vote yet; repeat the command to wait for it: %w", last.GetReplicaId(), err))
+		incomplete := fmt.Errorf("%s joined, does not vote yet; repeat the command to wait for it: %w", last.GetReplicaId(), err)
+		return exit.WithCode(exit.UnknownOutcome, incomplete)
 	case err != nil && reached.IsOutcomeUnknown(err):
 		return client.UnknownOutcomeError(err)
 	case err != nil || printer.Format.IsHumanReadable():
@@ -98,13 +100,17 @@ func joinCluster(c *client.Client, printer *output.Printer, command *cobra.Comma
 }
 
 // followJoin prints each step of a replica's join, and shows a countdown until the replica becomes a voter.
-func followJoin(printer *output.Printer, command *cobra.Command, stream grpc.ServerStreamingClient[slimcppb.JoinProgress], seen func(*slimcppb.JoinProgress)) error {
+func followJoin(
+	printer *output.Printer, command *cobra.Command,
+	stream grpc.ServerStreamingClient[slimcppb.JoinProgress], seen func(*slimcppb.JoinProgress),
+) error {
 	stop := func() {}
 	err := client.Receive(stream, func(progress *slimcppb.JoinProgress) error {
 		stop()
 		seen(progress)
 		if printer.Format.IsHumanReadable() {
-			fmt.Fprintf(command.OutOrStdout(), "%s %s\n", output.Printable(replicaLabel(printer, progress.GetReplicaId())), output.Printable(progress.GetLine()))
+			replica := replicaLabel(printer, progress.GetReplicaId())
+			fmt.Fprintf(command.OutOrStdout(), "%s %s\n", output.Printable(replica), output.Printable(progress.GetLine()))
 		}
 		if progress.VoteInMs != nil {
 			stop = output.ShowProgress(command, voterCountdown(time.Duration(progress.GetVoteInMs())*time.Millisecond))
@@ -142,14 +148,17 @@ func leaveCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printer.Message(command, fmt.Sprintf("Replica %s has left the cluster\n", replicaLabel(printer, answer.GetReplicaId())), withChanged(c, answer), answer.GetReplicaId())
+			text := fmt.Sprintf("Replica %s has left the cluster\n", replicaLabel(printer, answer.GetReplicaId()))
+			return printer.Message(command, text, withChanged(c, answer), answer.GetReplicaId())
 		},
 	}
 }
 
 // replicaCommand builds a subcommand whose one argument is the name or id of a cluster member.
 func replicaCommand(c *client.Client, verb, short, long string, run func(*cobra.Command, string) error) *cobra.Command {
-	command := verbCommand(verb+" REPLICA", short, func(command *cobra.Command, args []string) error { return run(command, args[0]) }, replicaNames(c))
+	command := verbCommand(verb+" REPLICA", short, func(command *cobra.Command, args []string) error {
+		return run(command, args[0])
+	}, replicaNames(c))
 	command.Long = short + ". REPLICA is a name, or an id if several members have that name. " + long
 	return command
 }
@@ -169,11 +178,15 @@ func removeReplica(c *client.Client, printer *output.Printer, command *cobra.Com
 		return err
 	}
 	id := replica // If the name matches no member or several, it is sent unchanged, for the leader to resolve.
-	meant := xslices.Filter(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetName() == replica || r.GetReplicaId() == replica })
+	meant := xslices.Filter(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool {
+		return r.GetName() == replica || r.GetReplicaId() == replica
+	})
 	if len(meant) == 1 {
 		id = meant[0].GetReplicaId()
 	}
-	return submitAndPrint(c, printer, command, "remove "+id, &slimcppb.RemoveReplicaRequest{Replica: id}, client.API.RemoveReplica, "Replica '"+replica+"' is removed", replica)
+	request := &slimcppb.RemoveReplicaRequest{Replica: id}
+	sentence := "Replica '" + replica + "' is removed"
+	return submitAndPrint(c, printer, command, "remove "+id, request, client.API.RemoveReplica, sentence, replica)
 }
 
 func clusterStatus(c *client.Client, command *cobra.Command, action string) (*slimcppb.ClusterStatusResponse, error) {
@@ -188,7 +201,9 @@ func allowCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 			"a removed name cannot join, because the old certificate may still be valid. You may repeat the command.",
 		Args: cmdline.NamedArgs("NAME"),
 		RunE: func(command *cobra.Command, args []string) error {
-			return submitAndPrint(c, printer, command, "allow "+args[0], &slimcppb.AllowReplicaRequest{Name: args[0]}, client.API.AllowReplica, "A new replica may join as '"+args[0]+"'", args[0])
+			request := &slimcppb.AllowReplicaRequest{Name: args[0]}
+			sentence := "A new replica may join as '" + args[0] + "'"
+			return submitAndPrint(c, printer, command, "allow "+args[0], request, client.API.AllowReplica, sentence, args[0])
 		},
 	}
 }
@@ -196,15 +211,19 @@ func allowCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 func promoteCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return replicaCommand(c, "promote", "Give a member a vote", "It must be healthy. You may repeat the command.",
 		func(command *cobra.Command, replica string) error {
-			return submitAndPrint(c, printer, command, "promote "+replica, &slimcppb.PromoteReplicaRequest{Replica: replica}, client.API.PromoteReplica, "Replica '"+replica+"' votes", replica)
+			request := &slimcppb.PromoteReplicaRequest{Replica: replica}
+			sentence := "Replica '" + replica + "' votes"
+			return submitAndPrint(c, printer, command, "promote "+replica, request, client.API.PromoteReplica, sentence, replica)
 		})
 }
 
 func demoteCommand(c *client.Client, printer *output.Printer) *cobra.Command {
-	return replicaCommand(c, "demote", "Take the vote of a member", "It keeps replicating, and gets no vote until it is promoted. A leader transfers the leadership first.",
+	return replicaCommand(c, "demote", "Take the vote of a member",
+		"It keeps replicating, and gets no vote until it is promoted. A leader transfers the leadership first.",
 		func(command *cobra.Command, replica string) error {
 			sentence := "Replica '" + replica + "' demoted: it no longer votes"
-			return submitAndPrint(c, printer, command, "demote "+replica, &slimcppb.DemoteReplicaRequest{Replica: replica}, client.API.DemoteReplica, sentence, replica)
+			request := &slimcppb.DemoteReplicaRequest{Replica: replica}
+			return submitAndPrint(c, printer, command, "demote "+replica, request, client.API.DemoteReplica, sentence, replica)
 		})
 }
 
@@ -222,7 +241,8 @@ func transferCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printer.Message(command, fmt.Sprintf("Replica %s leads\n", replicaLabel(printer, answer.GetLeaderId())), withChanged(c, answer), answer.GetLeaderId())
+			text := fmt.Sprintf("Replica %s leads\n", replicaLabel(printer, answer.GetLeaderId()))
+			return printer.Message(command, text, withChanged(c, answer), answer.GetLeaderId())
 		},
 	}
 }
@@ -244,7 +264,8 @@ func finalizeCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 					output.Warn(command, "the upgrade is not finalized: first upgrade "+strings.Join(behind, ", "))
 				}
 			}
-			return printer.Message(command, fmt.Sprintf("Schema %d is active\n", answer.GetSchema()), withChanged(c, answer), fmt.Sprint(answer.GetSchema()))
+			text := fmt.Sprintf("Schema %d is active\n", answer.GetSchema())
+			return printer.Message(command, text, withChanged(c, answer), fmt.Sprint(answer.GetSchema()))
 		},
 	}
 }

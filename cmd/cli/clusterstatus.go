@@ -128,7 +128,8 @@ func clusterHeading(printer *output.Printer, answer *slimcppb.ClusterStatusRespo
 		notes += "\n" + output.Printable(names.Replace(note))
 	}
 	if len(answer.GetReplicas()) == 0 {
-		advice := cmp.Or(output.Printable(answer.GetWaiting()), `"slim-cp cluster init" makes one of it, "slim-cp cluster join HOST:PORT" has it join one`)
+		advice := cmp.Or(output.Printable(answer.GetWaiting()),
+			`"slim-cp cluster init" makes one of it, "slim-cp cluster join HOST:PORT" has it join one`)
 		return fmt.Sprintf("Replica %s is not a member of a cluster: %s%s", replicaLabel(printer, answer.GetReplicaId()), advice, notes)
 	}
 	leader := "leader: " + replicaLabel(printer, answer.GetLeaderId())
@@ -138,8 +139,10 @@ func clusterHeading(printer *output.Printer, answer *slimcppb.ClusterStatusRespo
 	case at >= 0 && !rows.HasAnswered(answer.GetReplicas()[at]):
 		leader += ", which does not answer"
 	}
-	heading := printer.OnlyWide("cluster: %s\n", output.OrAbsent(answer.GetClusterId())) + fmt.Sprintf("%s\nfailure tolerance: %d", leader, answer.GetFailureTolerance()) +
-		printer.OnlyWide("\nterm: %d, generation: %d, index: %d, schema: %d", answer.GetTerm(), answer.GetGeneration(), answer.GetIndex(), answer.GetSchema())
+	heading := printer.OnlyWide("cluster: %s\n", output.OrAbsent(answer.GetClusterId())) +
+		fmt.Sprintf("%s\nfailure tolerance: %d", leader, answer.GetFailureTolerance()) +
+		printer.OnlyWide("\nterm: %d, generation: %d, index: %d, schema: %d",
+			answer.GetTerm(), answer.GetGeneration(), answer.GetIndex(), answer.GetSchema())
 	heading += notes
 	if ahead, behind := splitBySchema(answer, answer.GetSchema()); len(ahead) > 0 && len(behind) == 0 && knowsActiveSchema(answer) {
 		heading += "\nAll replicas are upgraded: \"cluster finalize-upgrade\" activates what is new, and ends the way back."

@@ -41,7 +41,8 @@ func replicaConfigCommand(printer *output.Printer) *cobra.Command {
 	explain := verbCommand("explain [KEY]", "Show the meaning and default of a key, or of all keys in a section", func(command *cobra.Command, args []string) error {
 		return explainKey(printer, command, strings.Join(args, ""))
 	}, configKeyNames)
-	return nounCommand(&cobra.Command{Use: "config", Short: `Write the files of a cluster ("config generate"), and check them`}, check, explain, generate.NewCommand())
+	return nounCommand(&cobra.Command{Use: "config", Short: `Write the files of a cluster ("config generate"), and check them`},
+		check, explain, generate.NewCommand())
 }
 
 // configFileFlag names the configuration file of a replica or a sidecar.
@@ -112,7 +113,8 @@ func checkConfig(command *cobra.Command, path string, strict bool) error {
 		text.WriteString(colours.Paint(output.Green, output.Printable(path)+verdict) + "\n")
 	}
 	keys := xslices.Map(problems, func(p input.Problem) string { return p.Key })
-	if err := output.Write(command, text.String(), map[string]any{"file": path, "valid": valid, "problems": documents}, keys); err != nil || valid {
+	document := map[string]any{"file": path, "valid": valid, "problems": documents}
+	if err := output.Write(command, text.String(), document, keys); err != nil || valid {
 		return err
 	}
 	return fmt.Errorf("%s has %s and %s", path, output.CountText(len(problems)-warnings, "error"), output.CountText(warnings, "warning"))
@@ -131,7 +133,8 @@ func explainKey(printer *output.Printer, command *cobra.Command, path string) er
 		names = append(names, key.Name)
 		documents = append(documents, map[string]any{"name": key.Name, "default": byDefault, "meaning": meaning})
 	}
-	return output.Print(command, printer.DisplayText(command.OutOrStdout(), strings.Join(paragraphs, "\n")), map[string]any{"keys": documents}, names...)
+	text := printer.DisplayText(command.OutOrStdout(), strings.Join(paragraphs, "\n"))
+	return output.Print(command, text, map[string]any{"keys": documents}, names...)
 }
 
 var (

@@ -41,7 +41,10 @@ func connectionListCommand(l *lister) *cobra.Command {
 }
 
 func connectionListing() output.Listing {
-	return output.Listing{DocumentKey: "connections", Columns: "CONN_ID TYPE DIRECTION ENDPOINT LINK_ID CONFIG", WideColumns: "LINK_ID CONFIG", UpstreamWideColumns: "CONFIG"}
+	return output.Listing{
+		DocumentKey: "connections", Columns: "CONN_ID TYPE DIRECTION ENDPOINT LINK_ID CONFIG",
+		WideColumns: "LINK_ID CONFIG", UpstreamWideColumns: "CONFIG",
+	}
 }
 
 func listConnections(l *lister, command *cobra.Command, nodeID string) error {
@@ -52,8 +55,10 @@ func listConnections(l *lister, command *cobra.Command, nodeID string) error {
 	list := connectionListing()
 	list.Heading = "Connections for node: " + nodeID + "\n" + output.CountText(len(answer.GetEntries()), "connection")
 	for _, connection := range answer.GetEntries() {
-		list.Add(connection, strconv.FormatUint(connection.GetId(), 10), connectionType(connection.GetConnectionType()), connectionDirection(connection.GetDirection()),
-			connectionEndpoint(connection), l.printer.OptionalCell(output.OptionalText(connection.LinkId)), output.OrAbsent(connection.GetConfigData()))
+		list.Add(connection, strconv.FormatUint(connection.GetId(), 10),
+			connectionType(connection.GetConnectionType()), connectionDirection(connection.GetDirection()),
+			connectionEndpoint(connection),
+			l.printer.OptionalCell(output.OptionalText(connection.LinkId)), output.OrAbsent(connection.GetConfigData()))
 	}
 	return l.print(command, list)
 }

@@ -68,7 +68,9 @@ func serveConsole(c *client.Client, command *cobra.Command, options consoleOptio
 		return err
 	}
 	if !options.noBrowser {
-		remove := consoleproxy.Launch(proxy.URL(), func(err error) { output.Warn(command, "open the address in a browser yourself: "+err.Error()) })
+		remove := consoleproxy.Launch(proxy.URL(), func(err error) {
+			output.Warn(command, "open the address in a browser yourself: "+err.Error())
+		})
 		defer remove()
 	}
 	return proxy.Serve(command.Context())

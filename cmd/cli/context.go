@@ -27,7 +27,8 @@ func contextCommand(printer *output.Printer) *cobra.Command {
 		Use:   "context",
 		Short: "Saved addresses and credentials of clusters",
 		Long: "A context holds the addresses and credentials of a cluster. Commands use the one that --context names, or else the current one.\n\n" +
-			"Contexts are kept in slim-cp/contexts.yaml in the user's configuration directory (~/.config), or in the file that " + client.ContextsVariable + " names.",
+			"Contexts are kept in slim-cp/contexts.yaml in the user's configuration directory (~/.config), " +
+			"or in the file that " + client.ContextsVariable + " names.",
 	}, addContextCommand(), use, list, remove)
 }
 
@@ -45,7 +46,8 @@ func addContextCommand() *cobra.Command {
 	flags.StringVar(&saved.TLS.CAFile, client.CAFileFlag, "", "use TLS and trust the CAs in this `file`")
 	flags.StringVar(&saved.TLS.CertFile, client.CertFileFlag, "", "use TLS with the client certificate in this `file`")
 	flags.StringVar(&saved.TLS.KeyFile, client.KeyFileFlag, "", "`file` with the client certificate's key")
-	flags.StringVar(&saved.TLS.ServerName, client.ServerNameFlag, "", "use TLS and expect this `name` in the server's certificate, instead of its host")
+	flags.StringVar(&saved.TLS.ServerName, client.ServerNameFlag, "",
+		"use TLS and expect this `name` in the server's certificate, instead of its host")
 	flags.BoolVar(&saved.TLS.SkipVerify, client.SkipVerifyFlag, false, "use TLS without verifying the server")
 	// The flag was defined just above; the only error is that it does not exist.
 	_ = add.MarkFlagRequired(client.ServerFlag)

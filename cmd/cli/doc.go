@@ -1,10 +1,12 @@
 // Package cli is the command tree with which people and programs query and change the state of a
 // control plane. Two programs share it: slim-cp, which uses this project's terms, and slimctl, which
-// keeps the terms, flags and tables that users of the upstream tool and their scripts know. What
-// differs between the two is a Dialect; everything else is the same code. Commands that only this
+// keeps the terms, flags and tables that users of the upstream tool and their scripts know. The
+// Dialect chooses which of the two trees is built; they share most of their commands. Those that only this
 // control plane supports (explain, status, topology) are in slim-cp alone.
 //
-// Each file defines one noun (node, link, route, …) with all of its commands.
+// A noun (node, link, route, …) has a file of its name, and a long command has one of its own. Each
+// command owns its flags, and is given what it needs: a client.Client to call the control plane, and an
+// output.Printer to print the answer.
 //
 // Tables and sentences go to standard output. A json or yaml document has one list under the plural of
 // the noun, or for other answers the message as it is. Field names are those of the northbound wire
@@ -17,9 +19,7 @@
 //
 // Read these files first:
 //
-//   - tree.go builds the tree, and execute.go runs a command.
-//   - segment.go is a short noun, and shows the pattern of all nouns.
-//   - client.go has fetch and submit, through which commands call the control plane.
-//   - flags.go resolves which replica to connect to, and how.
-//   - print.go has the output formats.
+//   - tree.go builds the tree of slim-cp, slimctl.go that of slimctl, and execute.go runs a command.
+//   - whoami.go is the shortest command, and segment.go shows the pattern of a noun.
+//   - lister.go has what all list commands share.
 package cli

@@ -37,7 +37,8 @@ func drainCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 		"A hub whose nodes are all drained keeps its links, and routes lead around it wherever they can. " +
 		"The node stays drained until \"node undrain\", also if the node or the cluster restarts.\n\n" +
 		"The command returns when no link is left, or when the neighbours of a hub have their new routes. " +
-		"It says why if a link must stay, or if a stop would separate groups or lose a service. --" + client.TimeoutFlag + " limits the wait (10m if it is not given); " +
+		"It says why if a link must stay, or if a stop would separate groups or lose a service. " +
+		"--" + client.TimeoutFlag + " limits the wait (10m if it is not given); " +
 		"neither its end nor Ctrl-C stops the drain.\n\n" +
 		"Exit codes: 0 the node can stop, 1 failed or no answer, 2 usage, 3 the outcome is not known, 4 it is still needed."
 	command.Flags().BoolVar(&d.detach, "detach", false, "return at once, without waiting for the links")
@@ -50,7 +51,8 @@ func (d *nodeDrain) run(command *cobra.Command, id string) error {
 	case err != nil:
 		return err
 	case d.detach:
-		return d.printer.Message(command, fmt.Sprintf("Node %s is being drained; \"node show\" tells how far\n", output.Printable(id)), withChanged(d.client, answer), id)
+		text := fmt.Sprintf("Node %s is being drained; \"node show\" tells how far\n", output.Printable(id))
+		return d.printer.Message(command, text, withChanged(d.client, answer), id)
 	}
 	info, err := d.await(command, id)
 	if err != nil {
@@ -66,14 +68,16 @@ func (d *nodeDrain) await(command *cobra.Command, id string) (info *slimcppb.Nod
 	defer output.ShowProgress(command, func() string {
 		return fmt.Sprintf("Draining: %d of %d links moved", most.Load()-min(left.Load(), most.Load()), most.Load())
 	})()
-	info, _, err = d.client.Poll(command, drainWait, "wait for the drain", func(ctx context.Context, api client.API) (*slimcppb.NodeInfo, error) {
+	query := func(ctx context.Context, api client.API) (*slimcppb.NodeInfo, error) {
 		info, err := api.GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
 		if err == nil {
 			left.Store(info.GetDrain().GetMoving())
 			most.Store(max(most.Load(), left.Load()))
 		}
 		return info, err
-	}, func(info *slimcppb.NodeInfo) bool { return info != nil && info.GetDrain().GetMoving() == 0 })
+	}
+	hasMoved := func(info *slimcppb.NodeInfo) bool { return info != nil && info.GetDrain().GetMoving() == 0 }
+	info, _, err = d.client.Poll(command, drainWait, "wait for the drain", query, hasMoved)
 	return info, err
 }
 
@@ -101,14 +105,14 @@ func (d *nodeDrain) print(command *cobra.Command, info *slimcppb.NodeInfo) error
 	case drain.GetStaying() > 0:
 		problem = output.CountText(int(drain.GetStaying()), "link") + " must stay"
 	default:
-		return d.printer.Verdict(command, true, "Node "+id+" is drained: no link is left", append(lines, remainingNamesNote(info)...), withChanged(d.client, info), id)
+		return d.printVerdict(command, info, true, "is drained: no link is left", append(lines, remainingNamesNote(info)...))
 	}
-	return cmp.Or(d.printer.Verdict(command, false, "Node "+id+" is still a gateway", lines, withChanged(d.client, info), id), exit.NotConvergedError(problem))
+	return cmp.Or(d.printVerdict(command, info, false, "is still a gateway", lines), exit.NotConvergedError(problem))
 }
 
 // printBypass prints the result of draining a hub that keeps its links while routes lead around it.
 func (d *nodeDrain) printBypass(command *cobra.Command, info *slimcppb.NodeInfo) error {
-	drain, id := info.GetDrain(), info.GetNodeId()
+	drain := info.GetDrain()
 	var problem string
 	switch {
 	case drain.GetMoving() > 0:
@@ -116,21 +120,29 @@ func (d *nodeDrain) printBypass(command *cobra.Command, info *slimcppb.NodeInfo)
 	case drain.GetHarm() != "":
 		problem = "the node is still needed"
 	default:
-		return d.printer.Verdict(command, true, "Node "+id+" is drained: routes lead around it", remainingNamesNote(info), withChanged(d.client, info), id)
+		return d.printVerdict(command, info, true, "is drained: routes lead around it", remainingNamesNote(info))
 	}
 	lines := xslices.Filter([]string{drain.GetWaitsFor(), drain.GetHarm()}, func(line string) bool { return line != "" })
-	return cmp.Or(d.printer.Verdict(command, false, "Node "+id+" cannot stop yet", lines, withChanged(d.client, info), id), exit.NotConvergedError(problem))
+	return cmp.Or(d.printVerdict(command, info, false, "cannot stop yet", lines), exit.NotConvergedError(problem))
+}
+
+// printVerdict prints a heading of the node's id and the verdict, followed by lines.
+func (d *nodeDrain) printVerdict(command *cobra.Command, info *slimcppb.NodeInfo, canStop bool, verdict string, lines []string) error {
+	id := info.GetNodeId()
+	return d.printer.Verdict(command, canStop, "Node "+id+" "+verdict, lines, withChanged(d.client, info), id)
 }
 
 func remainingNamesNote(info *slimcppb.NodeInfo) []string {
 	if info.GetNameCount() == 0 {
 		return nil
 	}
-	return []string{"its applications still announce " + output.CountText(int(info.GetNameCount()), "name") + ", which go when it stops; until then they also get new sessions"}
+	names := output.CountText(int(info.GetNameCount()), "name")
+	return []string{"its applications still announce " + names + ", which go when it stops; until then they also get new sessions"}
 }
 
 func undrainCommand(c *client.Client, printer *output.Printer) *cobra.Command {
-	return nodeIDCommand(c, "undrain", "Let a node that is drained or held down get new links and routes again; no link moves back", func(command *cobra.Command, id string) error {
+	const short = "Let a node that is drained or held down get new links and routes again; no link moves back"
+	return nodeIDCommand(c, "undrain", short, func(command *cobra.Command, id string) error {
 		answer, err := c.Submit(command, "undrain node", &slimcppb.UndrainNodeRequest{NodeId: id}, client.API.UndrainNode)
 		if err != nil {
 			return err
@@ -145,7 +157,8 @@ func undrainCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 
 func forgetNodeCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	return nodeIDCommand(c, "forget", "Drop the record of a node that will not return", func(command *cobra.Command, id string) error {
-		return submitAndPrint(c, printer, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, client.API.ForgetNode, "Node "+id+" forgotten", id)
+		request := &slimcppb.ForgetNodeRequest{NodeId: id}
+		return submitAndPrint(c, printer, command, "forget node", request, client.API.ForgetNode, "Node "+id+" forgotten", id)
 	})
 }
 

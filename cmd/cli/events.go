@@ -98,12 +98,14 @@ func eventListing() output.Listing {
 // name, but with -o wide by their ids.
 func eventRow(printer *output.Printer, event *slimcppb.Event) []string {
 	id, detail := event.GetId(), event.GetDetail()
-	if groups := event.GetGroups(); event.GetKind() == slimcppb.EventKind_EVENT_KIND_LINK && len(groups) >= 2 && printer.Format == output.Table {
+	groups := event.GetGroups()
+	if event.GetKind() == slimcppb.EventKind_EVENT_KIND_LINK && len(groups) >= 2 && printer.Format == output.Table {
 		id, detail = pairText(groups[0], groups[1]), cmp.Or(detail, "an ended link's record; a newer link may be up") // Only a REMOVED event has no detail, so the default text describes a removal.
 	} else if event.GetKind() == slimcppb.EventKind_EVENT_KIND_CLUSTER {
 		id = replicaLabel(printer, id)
 	}
-	return []string{output.NanosText(event.GetTimeUnixNanos()), strings.ToLower(output.EnumText(event.GetKind())), id, event.GetState(), detail}
+	kind := strings.ToLower(output.EnumText(event.GetKind()))
+	return []string{output.NanosText(event.GetTimeUnixNanos()), kind, id, event.GetState(), detail}
 }
 
 func listEvents(l *lister, command *cobra.Command, request *slimcppb.ListEventsRequest) error {

@@ -39,16 +39,19 @@ func evictionCommands(c *client.Client, printer *output.Printer, title, argument
 	}
 	evict := verbCommand("evict "+argument, "Take a "+word+"'s links, routes and names away, and keep it out", func(command *cobra.Command, args []string) error {
 		group, id := whom(args[0])
-		return submitAndPrint(c, printer, command, "evict "+word, &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}, client.API.Evict, title+" "+args[0]+" evicted", args[0])
+		request := &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}
+		return submitAndPrint(c, printer, command, "evict "+word, request, client.API.Evict, title+" "+args[0]+" evicted", args[0])
 	}, known)
 	evict.Flags().BoolVar(&force, "force", false, "also if the cluster does not know the "+word+", or a restart would forget the eviction")
 	evicted := func(command *cobra.Command, _ string) []string {
 		evictions, _ := fetchEvictions(c, command)
-		return xslices.Map(xslices.Filter(evictions, func(e *slimcppb.Eviction) bool { return (e.GetNodeId() == "") == (word == "group") }), evicteeName)
+		ofThisKind := xslices.Filter(evictions, func(e *slimcppb.Eviction) bool { return (e.GetNodeId() == "") == (word == "group") })
+		return xslices.Map(ofThisKind, evicteeName)
 	}
 	allow := verbCommand("allow "+argument, "Let an evicted "+word+" register again", func(command *cobra.Command, args []string) error {
 		group, id := whom(args[0])
-		return submitAndPrint(c, printer, command, "allow "+word, &slimcppb.AllowRequest{Group: group, NodeId: id}, client.API.Allow, title+" "+args[0]+" allowed", args[0])
+		request := &slimcppb.AllowRequest{Group: group, NodeId: id}
+		return submitAndPrint(c, printer, command, "allow "+word, request, client.API.Allow, title+" "+args[0]+" allowed", args[0])
 	}, evicted)
 	return []*cobra.Command{evict, allow}
 }
@@ -76,7 +79,8 @@ func evictionCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 			} else if eviction.GetUntilSecret() {
 				until = "a new secret"
 			}
-			list.Add(output.Extend(eviction, map[string]any{"until": until}), evicteeName(eviction), output.NanosText(eviction.GetTimeUnixNanos()), until)
+			entry := output.Extend(eviction, map[string]any{"until": until})
+			list.Add(entry, evicteeName(eviction), output.NanosText(eviction.GetTimeUnixNanos()), until)
 		}
 		return l.print(command, list)
 	})

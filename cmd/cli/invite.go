@@ -101,7 +101,9 @@ func addAddressesAndCAs(c *client.Client, command *cobra.Command, line *slimcppb
 	return nil
 }
 
-func invite(c *client.Client, printer *output.Printer, command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
+func invite(
+	c *client.Client, printer *output.Printer, command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest,
+) error {
 	text, err := site.Encode(line)
 	if err != nil || len(text) > maxInvitationBytes {
 		return cmp.Or(err, errors.New("--ca-file has too many certificates for an invitation: give only the CA of the southbound port"))
@@ -136,7 +138,8 @@ func invite(c *client.Client, printer *output.Printer, command *cobra.Command, l
 	}
 	if printer.Format.IsHumanReadable() { // Remarks go to standard error, so that a pipe gets only the invitation.
 		heading := fmt.Sprintf("Invitation %s for group %s serves one site until %s", id, line.GetGroup(), output.NanosText(expires))
-		fmt.Fprint(command.ErrOrStderr(), printer.DisplayText(command.ErrOrStderr(), output.Indented(heading, notes))+output.Indented("", links)[1:])
+		remarks := printer.DisplayText(command.ErrOrStderr(), output.Indented(heading, notes))
+		fmt.Fprint(command.ErrOrStderr(), remarks+output.Indented("", links)[1:])
 	}
 	return output.Print(command, text+"\n", map[string]any{
 		"id": id, "group": line.GetGroup(), "invitation": text, "expires_unix_nanos": expires, "commands": links, "changed": true,
@@ -154,7 +157,9 @@ func invitationCommand(c *client.Client, printer *output.Printer) *cobra.Command
 		if err != nil {
 			return err
 		}
-		list := output.Listing{DocumentKey: "invitations", Columns: "ID GROUP STATE EXPIRES REPLACES", Heading: output.CountText(len(all), "invitation")}
+		list := output.Listing{
+			DocumentKey: "invitations", Columns: "ID GROUP STATE EXPIRES REPLACES", Heading: output.CountText(len(all), "invitation"),
+		}
 		for _, i := range all {
 			list.Add(i, i.GetId(), i.GetGroup(), i.GetState(), output.NanosText(i.GetExpiresUnixNanos()), strconv.FormatBool(i.GetReplace()))
 		}
@@ -165,12 +170,15 @@ func invitationCommand(c *client.Client, printer *output.Printer) *cobra.Command
 		return xslices.Map(xslices.Filter(all, func(i *slimcppb.Invitation) bool { return i.GetState() == "OPEN" }), (*slimcppb.Invitation).GetId)
 	}
 	return nounCommand(&cobra.Command{Use: "invitation", Short: "The invitations that \"group invite\" has made"}, list, &cobra.Command{
-		Use: "revoke ID", Short: "Close an invitation that has not been used", Args: cmdline.NamedArgs("ID"), ValidArgsFunction: completeArgs(open),
+		Use: "revoke ID", Short: "Close an invitation that has not been used",
+		Args: cmdline.NamedArgs("ID"), ValidArgsFunction: completeArgs(open),
 		RunE: func(command *cobra.Command, args []string) error {
 			if _, err := hex.DecodeString(args[0]); err != nil || len(args[0]) != 12 { // The argument may be the secret invitation itself, which must not reach a log.
 				return exit.UsageErrorf(`ID: accepted are the 12 digits that "slim-cp invitation list" shows`)
 			}
-			return submitAndPrint(c, printer, command, "revoke invitation", &slimcppb.RevokeInvitationRequest{Id: args[0]}, client.API.RevokeInvitation, "Invitation "+args[0]+" revoked", args[0])
+			request := &slimcppb.RevokeInvitationRequest{Id: args[0]}
+			sentence := "Invitation " + args[0] + " revoked"
+			return submitAndPrint(c, printer, command, "revoke invitation", request, client.API.RevokeInvitation, sentence, args[0])
 		},
 	})
 }

@@ -44,7 +44,8 @@ func linkNoun(c *client.Client, printer *output.Printer, word string, list *cobr
 const defaultSegment = "default"
 
 func addLink(c *client.Client, printer *output.Printer, command *cobra.Command, a, b, segment string) error {
-	answer, err := c.Submit(command, "add link "+pairText(a, b), &controlplanepb.AddTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}, client.API.AddTopologyLink)
+	request := &controlplanepb.AddTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}
+	answer, err := c.Submit(command, "add link "+pairText(a, b), request, client.API.AddTopologyLink)
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func (l *lister) withRow(entry, row proto.Message) any {
 	return output.ExtendByRow(entry, row)
 }
 
-// output.WordsCell returns a cell with the first few words, or in verbose output with all.
+// wordsCell returns a cell with the first few words, or in verbose output with all.
 func (l *lister) wordsCell(words []string, none string) string {
 	return output.WordsCell(words, none, l.verbose.isOn(l.printer))
 }

@@ -43,7 +43,8 @@ func logLevelCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printer.Message(command, fmt.Sprintf("Replica '%s' logs at level %s\n", answer.GetReplica(), answer.GetLevel()), withChanged(c, answer), answer.GetLevel())
+			text := fmt.Sprintf("Replica '%s' logs at level %s\n", answer.GetReplica(), answer.GetLevel())
+			return printer.Message(command, text, withChanged(c, answer), answer.GetLevel())
 		},
 	}
 	command.Flags().StringVar(&request.Replica, "replica", "", "this member instead of the replica asked")

@@ -85,7 +85,8 @@ func (m *monitor) readEvents(ctx context.Context, api slimcppb.MonitorServiceCli
 		m.resumeFrom = response
 		for _, event := range response.GetEvents() {
 			at := time.Unix(0, event.GetTimeUnixNanos()).UTC().Format(time.RFC3339Nano)
-			text := fmt.Sprintf("%s [EVENT] %s %s %s %s", at, strings.ToLower(output.EnumText(event.GetKind())), event.GetId(), event.GetState(), event.GetDetail())
+			kind := strings.ToLower(output.EnumText(event.GetKind()))
+			text := fmt.Sprintf("%s [EVENT] %s %s %s %s", at, kind, event.GetId(), event.GetState(), event.GetDetail())
 			if !strings.Contains(text, m.logsRequest.GetFilter()) {
 				continue
 			}

@@ -63,7 +63,8 @@ func listNames(l *lister, command *cobra.Command, request *slimcppb.ListNamesReq
 	list.Heading = output.CountText(len(names), "name")
 	for _, name := range names {
 		list.Add(name, name.GetName(), l.wordsCell(name.GetGroups(), output.Absent), l.wordsCell(name.GetNodes(), output.Absent),
-			output.NanosText(name.GetChangedUnixNanos()), output.OrAbsent(name.GetRule()), output.OrAbsent(name.GetRefusal()), strconv.FormatUint(name.GetNodeCount(), 10))
+			output.NanosText(name.GetChangedUnixNanos()), output.OrAbsent(name.GetRule()), output.OrAbsent(name.GetRefusal()),
+			strconv.FormatUint(name.GetNodeCount(), 10))
 		if name.GetRefusal() != "" && l.printer.Format == output.Table {
 			list.Footer = append(list.Footer, name.GetName()+": "+name.GetRefusal())
 		}

@@ -107,7 +107,8 @@ func nodeCells(node *slimcppb.NodeRow) []string {
 		tls = strconv.FormatBool(listener.GetTlsRequired())
 	}
 	return []string{
-		entry.GetId(), output.OrAbsent(entry.GetDomain()), nodeStateText(node), output.OrAbsent(listener.GetEndpoint()), output.OrAbsent(listener.GetExternalEndpoint()),
+		entry.GetId(), output.OrAbsent(entry.GetDomain()), nodeStateText(node),
+		output.OrAbsent(listener.GetEndpoint()), output.OrAbsent(listener.GetExternalEndpoint()),
 		tls, output.OrAbsent(node.GetAuth()), output.OrAbsent(node.GetSidecarVersion()),
 	}
 }

@@ -31,7 +31,8 @@ type nodeReport struct {
 
 func showNodeCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	r := &nodeReport{printer: printer}
-	command := nodeIDCommand(c, "show", "Show a node's replica, endpoints, links, names and last events", func(command *cobra.Command, id string) error {
+	const short = "Show a node's replica, endpoints, links, names and last events"
+	command := nodeIDCommand(c, "show", short, func(command *cobra.Command, id string) error {
 		info, err := c.Fetch(command, "show node", &slimcppb.GetNodeRequest{NodeId: id}, client.API.GetNode)
 		if err != nil {
 			return err

@@ -48,7 +48,8 @@ func (r *snapshotRestore) preview(command *cobra.Command, file checkedSnapshot) 
 		}
 		return secret, err
 	}
-	merged, err := fsm.RewriteSnapshot(io.Discard, file.reader(), present, fsm.RestoreOptions{Now: time.Now(), Force: r.force, Secrets: checkKey})
+	options := fsm.RestoreOptions{Now: time.Now(), Force: r.force, Secrets: checkKey}
+	merged, err := fsm.RewriteSnapshot(io.Discard, file.reader(), present, options)
 	if err != nil {
 		return fmt.Errorf("%s would be refused: %w", path, err)
 	}

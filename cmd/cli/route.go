@@ -76,7 +76,8 @@ func listNodeRoutes(l *lister, command *cobra.Command, nodeID string) error {
 		name := output.NameText(route.GetName(), output.Absent)
 		if added := list.Add(route, name, output.Absent, output.Absent, output.Absent); len(route.GetConnections()) > 0 {
 			added.Rows = xslices.Map(route.GetConnections(), func(connection *controllerpb.ConnectionEntry) []string {
-				return []string{name, connectionType(connection.GetConnectionType()), connectionEndpoint(connection), l.printer.OptionalCell(output.OptionalText(connection.LinkId))}
+				linkID := l.printer.OptionalCell(output.OptionalText(connection.LinkId))
+				return []string{name, connectionType(connection.GetConnectionType()), connectionEndpoint(connection), linkID}
 			})
 		}
 	}

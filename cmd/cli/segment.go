@@ -79,12 +79,15 @@ func (l *segmentList) run(command *cobra.Command) error {
 	list.Heading = output.CountText(len(segments), "segment")
 	for _, segment := range segments {
 		groups := segment.GetDomains()
-		edges := xslices.Map(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) string { return pairText(edge.GetDomainA(), edge.GetDomainB()) })
+		edges := xslices.Map(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) string {
+			return pairText(edge.GetDomainA(), edge.GetDomainB())
+		})
 		var entry any = segment
 		if l.hasCountKeys {
 			entry = output.Extend(segment, map[string]any{"group_count": len(groups), "link_count": len(edges)})
 		}
-		list.Add(entry, segment.GetName(), l.wordsCell(groups, output.Absent), l.wordsCell(edges, output.Absent), strconv.Itoa(len(groups)), strconv.Itoa(len(edges)))
+		list.Add(entry, segment.GetName(), l.wordsCell(groups, output.Absent), l.wordsCell(edges, output.Absent),
+			strconv.Itoa(len(groups)), strconv.Itoa(len(edges)))
 	}
 	return l.print(command, list)
 }

@@ -31,7 +31,8 @@ func NewSidecarCommand(version string) *cobra.Command {
 	}
 	flags := command.Flags()
 	flags.StringVarP(&given.ConfigPath, configFileFlag, "c", "", "the sidecar's configuration `file`")
-	flags.StringVar(&given.Server, "server", "", "the southbound `addresses` of the replicas, with commas between them, or one name for all; TLS unless they begin with http://")
+	flags.StringVar(&given.Server, "server", "",
+		"the southbound `addresses` of the replicas, with commas between them, or one name for all; TLS unless they begin with http://")
 	flags.StringVar(&given.Dir, "dir", "", "the `directory` for the certificates of node and sidecar")
 	flags.StringVar(&given.Listen, "listen", "", "the loopback `address` to which the node connects (default "+process.DefaultListen+")")
 	flags.StringVar(&given.Admin, "admin", "", "the `address` of probes and metrics")

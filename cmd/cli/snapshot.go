@@ -95,9 +95,14 @@ func snapshotText(printer *output.Printer, heading string, info *slimcppb.Snapsh
 			records = append(records, count)
 		}
 	}
-	facts := []string{"cluster: " + output.OrAbsent(info.GetClusterId()), "last change: " + output.NanosText(info.GetTimeUnixNanos()), strings.Join(records, ", ")}
+	facts := []string{
+		"cluster: " + output.OrAbsent(info.GetClusterId()),
+		"last change: " + output.NanosText(info.GetTimeUnixNanos()),
+		strings.Join(records, ", "),
+	}
 	text := output.Indented(heading, append(facts, keys...))
-	text += printer.OnlyWide("  generation: %d, index: %d, term: %d, schema: %d\n", info.GetGeneration(), info.GetIndex(), info.GetTerm(), info.GetSchema())
+	text += printer.OnlyWide("  generation: %d, index: %d, term: %d, schema: %d\n",
+		info.GetGeneration(), info.GetIndex(), info.GetTerm(), info.GetSchema())
 	return text + replacedStateText(info.GetReplaced())
 }
 

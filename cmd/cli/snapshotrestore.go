@@ -51,7 +51,8 @@ func snapshotRestoreCommand(c *client.Client, printer *output.Printer) *cobra.Co
 	}
 	restore.Flags().BoolVar(&r.force, "force", false, "also restore the state of another cluster, one that its replica distrusted, "+
 		"one that cuts nodes off or weakens their protection, or if the present state cannot be saved")
-	restore.Flags().BoolVar(&r.dryRun, "dry-run", false, "only compare the file with the cluster, and print what it holds and changes; exit code 1 if the file would be refused")
+	restore.Flags().BoolVar(&r.dryRun, "dry-run", false,
+		"only compare the file with the cluster, and print what it holds and changes; exit code 1 if the file would be refused")
 	return withBucketFlags(restore)
 }
 
@@ -66,7 +67,9 @@ func (r *snapshotRestore) run(command *cobra.Command, file checkedSnapshot) erro
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var sent output.ByteCount
-		defer output.ShowProgress(command, func() string { return "Restoring: " + sent.String() + " of " + output.BytesText(file.size) + " sent" })()
+		defer output.ShowProgress(command, func() string {
+			return "Restoring: " + sent.String() + " of " + output.BytesText(file.size) + " sent"
+		})()
 		if answer, err = sendSnapshot(ctx, api, io.TeeReader(file.reader(), &sent), options); err != nil && progress.HasSent() {
 			return client.WithoutFailover(err)
 		}
@@ -86,7 +89,9 @@ func (r *snapshotRestore) run(command *cobra.Command, file checkedSnapshot) erro
 	return r.printer.Message(command, snapshotText(r.printer, "Restored "+file.name()+", the state is now", info), changed, path)
 }
 
-func sendSnapshot(ctx context.Context, api client.API, file io.Reader, options *slimcppb.RestoreOptions) (*slimcppb.RestoreSnapshotResponse, error) {
+func sendSnapshot(
+	ctx context.Context, api client.API, file io.Reader, options *slimcppb.RestoreOptions,
+) (*slimcppb.RestoreSnapshotResponse, error) {
 	stream, err := api.RestoreSnapshot(ctx)
 	if err != nil {
 		return nil, err

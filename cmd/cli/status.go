@@ -53,10 +53,12 @@ func statusCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 		RunE: func(command *cobra.Command, _ []string) error { return s.run(command) },
 	}
 	command.Flags().BoolVar(&s.wait, "wait", false, "wait until all is converged, and no message is at risk")
-	command.Flags().BoolVar(&s.expected.strict, "strict", true, "fail, or wait, while messages are lost or at risk; --strict=false asks only for convergence")
+	command.Flags().BoolVar(&s.expected.strict, "strict", true,
+		"fail, or wait, while messages are lost or at risk; --strict=false asks only for convergence")
 	command.Flags().BoolVar(&s.expected.expectAllNodes, "expect-all", false, "also wait for nodes that have departed")
 	command.Flags().Uint64Var(&s.expected.minNodes, "expect-nodes", 0, "also wait until this `number` of nodes is connected")
-	command.Flags().StringSliceVar(&s.expected.expectedGroups, "expect-groups", nil, "also wait until each of these `groups` has a connected node, and is not held down")
+	command.Flags().StringSliceVar(&s.expected.expectedGroups, "expect-groups", nil,
+		"also wait until each of these `groups` has a connected node, and is not held down")
 	cmdline.CompleteFlag(command, "expect-groups", completeWith(groupNames(c)))
 	client.AddStaleFlag(command)
 	s.group.define(command, c, "leave out the findings about others than this `group`; the verdict is still that of the fleet")
@@ -183,7 +185,9 @@ func (s *fleetCheck) run(command *cobra.Command) error {
 	return exit.NotConvergedError(problem)
 }
 
-func (s *fleetCheck) print(command *cobra.Command, answer *slimcppb.ConvergenceResponse, cluster *slimcppb.ClusterStatusResponse, converged bool) error {
+func (s *fleetCheck) print(
+	command *cobra.Command, answer *slimcppb.ConvergenceResponse, cluster *slimcppb.ClusterStatusResponse, converged bool,
+) error {
 	causes := answer.GetCauses()
 	if !slices.ContainsFunc(causes, func(cause *slimcppb.Cause) bool {
 		return cause.GetReason() == slimcppb.Reason_REASON_GROUP_DISCONNECTED
@@ -238,7 +242,8 @@ func verdictWords(answer *slimcppb.ConvergenceResponse) string {
 }
 
 func statusHeading(printer *output.Printer, answer *slimcppb.ConvergenceResponse) string {
-	asides := output.FormatNonZero(", %d departed", answer.GetDepartedNodes()) + output.FormatNonZero(", %d with a sidecar", answer.GetHeldNodes())
+	asides := output.FormatNonZero(", %d departed", answer.GetDepartedNodes()) +
+		output.FormatNonZero(", %d with a sidecar", answer.GetHeldNodes())
 	// The totals include departed nodes, and the links that are missing because a group has no node.
 	// Otherwise the counts would look complete after a site is lost.
 	heading := fmt.Sprintf("%s%s: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",

@@ -48,10 +48,12 @@ func topologyCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 		},
 	}
 	addFileArgument(apply, &a.file)
-	apply.Flags().BoolVar(&a.force, "force", false, "also apply a file that cuts groups off, or turns off their authentication, the rules or the guard")
+	apply.Flags().BoolVar(&a.force, "force", false,
+		"also apply a file that cuts groups off, or turns off their authentication, the rules or the guard")
 	apply.Flags().BoolVar(&a.dryRun, "dry-run", false, "only print what would change; exit code 1 if that needs --force")
 	apply.Flags().BoolVar(&a.exitCode, "exit-code", false, "with --dry-run: exit code 4 if anything would change")
-	apply.Flags().Uint64Var(&a.ifIndex, "if-index", 0, "refuse unless the active configuration is still of this `index`, which \"topology show -o json\" prints")
+	apply.Flags().Uint64Var(&a.ifIndex, "if-index", 0,
+		"refuse unless the active configuration is still of this `index`, which \"topology show -o json\" prints")
 	show := &cobra.Command{
 		Use:   "show",
 		Short: "Print the active fleet configuration as a file",
@@ -97,7 +99,8 @@ func (a *topologyApply) run(command *cobra.Command) error {
 		if err != nil {
 			return err
 		} else if active.GetIndex() != a.ifIndex {
-			return fmt.Errorf(`--if-index %d: the active fleet configuration is of index %d: read it again with "topology show -o json", and repeat your change`, a.ifIndex, active.GetIndex())
+			return fmt.Errorf(`--if-index %d: the active fleet configuration is of index %d: `+
+				`read it again with "topology show -o json", and repeat your change`, a.ifIndex, active.GetIndex())
 		}
 	}
 	preview, err := a.preview(command, wanted)
@@ -107,7 +110,8 @@ func (a *topologyApply) run(command *cobra.Command) error {
 	if changes := changeLines(preview); a.printer.Format.IsHumanReadable() && len(changes) > 0 {
 		fmt.Fprint(command.OutOrStdout(), a.printer.DisplayText(command.OutOrStdout(), output.Indented("Fleet configuration changes:", changes)))
 	}
-	answer, err := a.client.Submit(command, "apply "+a.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: a.force, IfIndex: a.ifIndex}, client.API.ApplyFleetConfig)
+	request := &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: a.force, IfIndex: a.ifIndex}
+	answer, err := a.client.Submit(command, "apply "+a.file, request, client.API.ApplyFleetConfig)
 	if err != nil {
 		return err
 	}
@@ -120,14 +124,16 @@ func (a *topologyApply) run(command *cobra.Command) error {
 
 // preview fetches what a fleet configuration would change, and prints it in a dry run.
 func (a *topologyApply) preview(command *cobra.Command, wanted *slimcppb.FleetConfig) (*slimcppb.PreviewFleetConfigResponse, error) {
-	answer, err := a.client.Fetch(command, "compare "+a.file, &slimcppb.PreviewFleetConfigRequest{Config: wanted}, client.API.PreviewFleetConfig)
+	request := &slimcppb.PreviewFleetConfigRequest{Config: wanted}
+	answer, err := a.client.Fetch(command, "compare "+a.file, request, client.API.PreviewFleetConfig)
 	output.Warn(command, answer.GetWarnings()...)
 	if err != nil || !a.dryRun {
 		return answer, err
 	}
 	text := "Fleet configuration is already active\n"
 	if answer.GetChanged() {
-		text = output.Indented("Fleet configuration would change"+a.printer.OnlyWide(" (compared at log index %d)", answer.GetIndex())+":", changeLines(answer))
+		compared := a.printer.OnlyWide(" (compared at log index %d)", answer.GetIndex())
+		text = output.Indented("Fleet configuration would change"+compared+":", changeLines(answer))
 	}
 	if err := a.printer.Message(command, text, answer, a.file); err != nil {
 		return nil, err

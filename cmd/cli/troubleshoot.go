@@ -39,7 +39,8 @@ func sectionNames(sections []troubleshooting.Section) []string {
 
 // helpTopics returns the names of all sections, reasons and alerts.
 func helpTopics() []string {
-	return append(sectionNames(troubleshooting.Sections()), xslices.Map(troubleshooting.Codes(), func(code troubleshooting.Code) string { return code.Name })...)
+	codes := xslices.Map(troubleshooting.Codes(), func(code troubleshooting.Code) string { return code.Name })
+	return append(sectionNames(troubleshooting.Sections()), codes...)
 }
 
 func printSectionList(command *cobra.Command, sections []troubleshooting.Section) error {

@@ -21,7 +21,8 @@ func whoamiCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			text := fmt.Sprintf("Name:  %s\nRole:  %s\nProof: %s\n", output.Printable(cmp.Or(me.GetName(), "anonymous")), me.GetRole(), me.GetProof())
+			name := output.Printable(cmp.Or(me.GetName(), "anonymous"))
+			text := fmt.Sprintf("Name:  %s\nRole:  %s\nProof: %s\n", name, me.GetRole(), me.GetProof())
 			return printer.Message(command, text, me, me.GetName())
 		},
 	}

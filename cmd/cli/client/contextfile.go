@@ -95,6 +95,7 @@ func ChangeContexts(ctx context.Context, change func(*ContextsFile) error) (chan
 	return true, nil
 }
 
+// Names returns the names of the contexts, sorted.
 func (f ContextsFile) Names() []string { return slices.Sorted(maps.Keys(f.Contexts)) }
 
 // Find returns the context of that name, with relative paths resolved against the file's directory.
@@ -110,6 +111,7 @@ func (f ContextsFile) Find(name string) (SavedContext, error) {
 	return saved, nil
 }
 
+// ResolvePaths makes the relative paths of the context begin at the directory base.
 func (s *SavedContext) ResolvePaths(base string) {
 	for _, path := range []*string{&s.TokenFile, &s.TLS.CAFile, &s.TLS.CertFile, &s.TLS.KeyFile} {
 		if *path != "" && !filepath.IsAbs(*path) {
@@ -124,6 +126,7 @@ func (s SavedContext) hasServers(servers string) bool {
 	return !slices.ContainsFunc(SplitServers(servers), func(server string) bool { return !slices.Contains(own, server) })
 }
 
+// SplitServers splits a comma-separated list of addresses.
 func SplitServers(text string) []string {
 	return xslices.Map(strings.Split(text, ","), strings.TrimSpace)
 }

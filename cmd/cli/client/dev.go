@@ -48,7 +48,8 @@ func (c *Client) Endpoints(command *cobra.Command) ([]Endpoint, error) {
 	c.dev.once.Do(func() {
 		if cluster, found := findDevCluster(command.Context(), endpoints[0]); found {
 			c.dev.servers, c.dev.consoleURL = cluster.Servers(), cluster.ConsoleURL
-			c.dev.notice = fmt.Sprintf("Using the dev cluster on port %d, since no server is set and %s refuses\n", cluster.Port, endpoints[0].Address)
+			c.dev.notice = fmt.Sprintf("Using the dev cluster on port %d, since no server is set and %s refuses\n",
+				cluster.Port, endpoints[0].Address)
 		}
 	})
 	if c.dev.servers == nil {

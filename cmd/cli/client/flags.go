@@ -41,6 +41,7 @@ const (
 	ServerNameFlag   = "tls.server_name"
 )
 
+// TokenCommandUsage is the help text of --token-command.
 const TokenCommandUsage = "a shell `command` that prints a bearer token, or an ExecCredential as kubelogin does"
 
 // connectionFlags has the values of the flags that select the control plane and how to reach it.
@@ -68,7 +69,8 @@ type connectionFlags struct {
 
 func (c *connectionFlags) define(flags *pflag.FlagSet, program Program, defaultServer string) {
 	if program.configVariable != "" {
-		flags.StringVar(&c.configFile, ConfigFlag, "", "client configuration file (environment "+program.configVariable+"; else $HOME/.slimctl/config.yaml, else ./config.yaml, if it exists)")
+		flags.StringVar(&c.configFile, ConfigFlag, "",
+			"client configuration file (environment "+program.configVariable+"; else $HOME/.slimctl/config.yaml, else ./config.yaml, if it exists)")
 	}
 	usage := func(flag, text string) string { return text + " (environment " + program.EnvVariable(flag) + ")" }
 	withDefault := func(flag, text, value string) string {
@@ -80,14 +82,17 @@ func (c *connectionFlags) define(flags *pflag.FlagSet, program Program, defaultS
 		flags.StringVar(&c.tokenCommand, TokenCommandFlag, "", usage(TokenCommandFlag, TokenCommandUsage))
 		flags.StringVar(&c.context, ContextFlag, "", usage(ContextFlag, "`name` of the context to use instead of the current one"))
 	}
-	flags.StringVar(&c.server, ServerFlag, "", withDefault(ServerFlag, "control plane to ask: `HOST:PORT`, http://HOST:PORT, https://HOST:PORT or unix:///PATH; of several, with commas between them, the first that is available", defaultServer))
+	flags.StringVar(&c.server, ServerFlag, "", withDefault(ServerFlag,
+		"control plane to ask: `HOST:PORT`, http://HOST:PORT, https://HOST:PORT or unix:///PATH; "+
+			"of several, with commas between them, the first that is available", defaultServer))
 	flags.StringVar(&c.timeout, TimeoutFlag, "", withDefault(TimeoutFlag, "`limit` for connecting and the whole answer, like 30s or 1m",
 		timeoutText(defaultTimeout)+" if the command names no other"))
 	flags.BoolVar(&c.skipVerify, SkipVerifyFlag, false, usage(SkipVerifyFlag, "use TLS without verifying the server"))
 	flags.StringVar(&c.caFile, CAFileFlag, "", usage(CAFileFlag, "use TLS and trust the CAs in this `file`"))
 	flags.StringVar(&c.certFile, CertFileFlag, "", usage(CertFileFlag, "use TLS with the client certificate in this `file`"))
 	flags.StringVar(&c.keyFile, KeyFileFlag, "", usage(KeyFileFlag, "`file` with the client certificate's key"))
-	flags.StringVar(&c.serverName, ServerNameFlag, "", usage(ServerNameFlag, "use TLS and expect this `name` in the server's certificate, instead of its host"))
+	flags.StringVar(&c.serverName, ServerNameFlag, "",
+		usage(ServerNameFlag, "use TLS and expect this `name` in the server's certificate, instead of its host"))
 }
 
 // OwnAddressAnnotation marks a command that finds its server's address by itself, as "group join" does
@@ -211,7 +216,9 @@ func (c *Client) TrustedCAFile(command *cobra.Command) (string, error) {
 // in the address decides whether TLS is used. Without a scheme, any TLS flag turns TLS on. So does an
 // endpoint from the client file, unless the file sets insecure. An endpoint from elsewhere uses plain
 // text unless the file has TLS settings.
-func (c *connectionFlags) resolveServers(ctx context.Context, common Endpoint, file dial.ClientFile, defaultServer string) ([]Endpoint, error) {
+func (c *connectionFlags) resolveServers(
+	ctx context.Context, common Endpoint, file dial.ClientFile, defaultServer string,
+) ([]Endpoint, error) {
 	text, source, fromFile := defaultServer, "default server", false
 	switch {
 	case c.server != "":
@@ -289,7 +296,8 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.Cl
 	}
 	if c.tokenCommand != "" && c.tokenProgram != nil {
 		if c.basicAuth+c.tokenFile != "" {
-			return "", exit.UsageErrorf("%s and %s: give one of them", cmp.Or(c.sources[BasicAuthFlag], c.sources[TokenFileFlag]), c.sources[TokenCommandFlag])
+			other := cmp.Or(c.sources[BasicAuthFlag], c.sources[TokenFileFlag])
+			return "", exit.UsageErrorf("%s and %s: give one of them", other, c.sources[TokenCommandFlag])
 		}
 		header, err := c.tokenProgram.authorization(ctx, c.tokenCommand)
 		if err != nil {

@@ -128,5 +128,6 @@ func checkSingleServer(command *cobra.Command, endpoints []Endpoint) error {
 		return nil
 	}
 	addresses := xslices.Map(endpoints, func(each Endpoint) string { return each.Address })
-	return exit.UsageErrorf("%q is about the replica that is asked: name one instead of %s", command.CommandPath(), strings.Join(addresses, ","))
+	return exit.UsageErrorf("%q is about the replica that is asked: name one instead of %s",
+		command.CommandPath(), strings.Join(addresses, ","))
 }

@@ -43,10 +43,11 @@ func (e *codeError) ExitCode() int { return e.code }
 // WithCode returns an error that reads like cause, and has the exit code.
 func WithCode(code int, cause error) error { return &codeError{code, cause} }
 
-// UsageErrorf returns an error with Usage: the command was called wrongly, and nothing was attempted.
+// UsageErrorf returns an error with the code Usage: the command was called wrongly, and nothing was attempted.
 func UsageErrorf(text string, args ...any) error {
 	return WithCode(Usage, fmt.Errorf(text, args...))
 }
 
-// NotConvergedError returns an error with NotConverged, for a command that got an answer but not the wanted one.
+// NotConvergedError returns an error with the code NotConverged, for a command that got an answer but not
+// the wanted one.
 func NotConvergedError(text string) error { return WithCode(NotConverged, errors.New(text)) }

@@ -13,7 +13,8 @@ import (
 func kubernetesSteps(request clusterfiles.Request, result clusterfiles.Result) []nextStep {
 	namespace := result.Kubernetes.Namespace
 	chart, missing := helm.FindChart("slim-cp")
-	install := nextStep{"Install the cluster", helm.InstallCommands(namespace, clusterfiles.SecretFile, "slim-cp", chart, clusterfiles.ValuesFile, clusterfiles.OwnValuesFile)}
+	commands := helm.InstallCommands(namespace, clusterfiles.SecretFile, "slim-cp", chart, clusterfiles.ValuesFile, clusterfiles.OwnValuesFile)
+	install := nextStep{"Install the cluster", commands}
 	if !result.IsNewCluster {
 		install.text = "Bring the cluster up to date with these files"
 		install.commands = install.commands[1:]

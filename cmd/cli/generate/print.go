@@ -51,7 +51,8 @@ func dryRunSummary(dir string, result clusterfiles.Result) string {
 	if len(result.Written) == 0 {
 		return fmt.Sprintf("No file in %s would change.\n", output.Printable(dir))
 	}
-	text := output.Indented(fmt.Sprintf("Nothing was changed. Would write %s into %s:", output.CountText(len(result.Written), "file"), dir), result.Written)
+	heading := fmt.Sprintf("Nothing was changed. Would write %s into %s:", output.CountText(len(result.Written), "file"), dir)
+	text := output.Indented(heading, result.Written)
 	if len(result.ReplicasToRestart) > 0 && !result.IsNewCluster {
 		text += "These replicas would have to be started or restarted: " + strings.Join(result.ReplicasToRestart, ", ") + ".\n"
 	}
@@ -90,7 +91,8 @@ func generatedSummary(dir string, request clusterfiles.Request, result clusterfi
 		lines = append(lines, "Removed the address "+host+".")
 	}
 	if request.Renew {
-		lines = append(lines, fmt.Sprintf("Renewed %d of %s.", result.IssuedCerts, output.CountText(result.IssuedCerts+result.KeptCerts, "certificate")))
+		certificates := output.CountText(result.IssuedCerts+result.KeptCerts, "certificate")
+		lines = append(lines, fmt.Sprintf("Renewed %d of %s.", result.IssuedCerts, certificates))
 	}
 	if len(result.Written) == 0 {
 		lines = append(lines, "No file has changed.")

@@ -105,7 +105,8 @@ func bracketIPv6(host string) string {
 
 // contextVariables returns the shell assignments that make commands use the context in an operator's folder.
 func contextVariables(operator string) string {
-	return fmt.Sprintf(`SLIM_CP_CONTEXT=%s %s="$PWD/%s/%s"`, operator, client.ContextsVariable, clusterfiles.OperatorFolder(operator), clusterfiles.ContextsFile)
+	return fmt.Sprintf(`SLIM_CP_CONTEXT=%s %s="$PWD/%s/%s"`,
+		operator, client.ContextsVariable, clusterfiles.OperatorFolder(operator), clusterfiles.ContextsFile)
 }
 
 // administratorSteps returns the printed steps that select an administrator's context in the shell,
@@ -160,7 +161,8 @@ func retiringSteps(result clusterfiles.Result) []nextStep {
 	}
 	text := "Take"
 	if len(result.Added) > 0 {
-		text = `Once "slim-cp cluster status" shows ` + strings.Join(xslices.Map(result.Added, func(r clusterfiles.Replica) string { return r.Name }), ", ") + " as a voter, take"
+		added := xslices.Map(result.Added, func(r clusterfiles.Replica) string { return r.Name })
+		text = `Once "slim-cp cluster status" shows ` + strings.Join(added, ", ") + " as a voter, take"
 	}
 	removals := xslices.Map(result.Retired, func(replica clusterfiles.Replica) string { return "slim-cp cluster remove " + replica.Name })
 	return []nextStep{{

@@ -67,6 +67,7 @@ func untrustedAdvice(line *slimcppb.InvitationLine) string {
 // does not inherit the shell's proxy variables.
 func (j *groupJoin) printProxyNote(command *cobra.Command) {
 	if j.dialRoute != "" && j.dialRoute != dial.DirectRoute {
-		fmt.Fprintf(command.ErrOrStderr(), "Reached the cluster %s. The site needs that proxy in its environment too.\n", output.Printable(j.dialRoute))
+		fmt.Fprintf(command.ErrOrStderr(), "Reached the cluster %s. The site needs that proxy in its environment too.\n",
+			output.Printable(j.dialRoute))
 	}
 }

@@ -13,6 +13,7 @@ import (
 // Style is the look of a program's tables and sentences.
 type Style int
 
+// The styles of the two programs.
 const (
 	// SlimCPStyle abbreviates ids and times, fits lines to a terminal, and uses colours.
 	SlimCPStyle Style = iota
@@ -27,7 +28,7 @@ type Printer struct {
 	style  Style
 }
 
-// NewPrinter returns a printer of tables and sentences. Format.define lets the user choose another format.
+// NewPrinter returns a printer of tables and sentences. Format.AddFlag lets the user choose another format.
 func NewPrinter(style Style) *Printer { return &Printer{Format: Table, style: style} }
 
 // OnlyWide formats text with args if the output format is wide, and otherwise returns "".

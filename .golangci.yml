@@ -36,7 +36,7 @@ linters:
         path: _test\.go$|^(test|scripts)/
       # These name variables, commands and kinds of credentials, and hold none.
       - linters: [gosec]
-        path: ^(cmd/cli/dialect|internal/config/auth)\.go$
+        path: ^(cmd/cli/client/program|internal/config/auth)\.go$
         text: G101
       # A change that has begun is finished, also if its caller has gone.
       - linters: [gosec]

@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/pins"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 )
 
 // installPinned adds a pinned route of timerName to the mirror.
@@ -63,4 +64,18 @@ func TestRenewalCountsAsAnInterruptionAndDeletesItsRouteOnce(t *testing.T) {
 			t.Errorf("the step deletes %v, and counts %d interruptions", next.deletes, next.interruptedRouteCount)
 		}
 	})
+}
+
+// If the answer is lost, a second pin would leave a route behind.
+func TestARouteCountsAsPinnedBeforeTheNodeAnswers(t *testing.T) {
+	route := mirror.Key{LinkID: "link", Name: timerName.Key()}
+	for node, callsOf := range map[string]func(*mirror.Mirror, []mirror.Key, func(pins.Result)) []slot.Call{
+		"without peers": pinCalls, "with peers": repinCalls,
+	} {
+		m := mirror.New()
+		m.RecordSet(route, false)
+		if calls := callsOf(m, []mirror.Key{route}, func(pins.Result) {}); len(calls) == 0 || !m.Route(route).IsPinned() {
+			t.Errorf("a node %s gets %d calls, and its route counts as pinned: %t", node, len(calls), m.Route(route).IsPinned())
+		}
+	}
 }

@@ -89,3 +89,14 @@ func TestALongListKeepsItsRowsAndTheirOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnknownNumberSortsFirst(t *testing.T) {
+	list := Listing{Columns: "COUNT"}
+	for _, cell := range []string{"10", UnknownCell, "2"} {
+		list.Add(cell, cell)
+	}
+	got := strings.Join(strings.Fields(printed(t, Table, "count", list)), " ")
+	if want := "unknown 2 10"; !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want it to end with %q", got, want)
+	}
+}

@@ -21,3 +21,14 @@ func TestAProblemNamesWhatItKnowsOfItsPosition(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheFirstProblemsAreCollected(t *testing.T) {
+	var problems []input.Problem
+	report, limit := input.Settings.Collect("x.yaml", &problems), input.Settings.MaxProblems()
+	for line := range 2 * limit {
+		report(line+1, "a", "wrong")
+	}
+	if len(problems) != limit || problems[limit-1].Line != limit {
+		t.Errorf("%d problems are collected, want the first %d", len(problems), limit)
+	}
+}

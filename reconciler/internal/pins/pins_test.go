@@ -193,3 +193,32 @@ func TestANodeThatLosesItsFirstPinIsGivenUpOnce(t *testing.T) {
 		t.Errorf("it still gets pins, by method %d", method)
 	}
 }
+
+func TestAPinThatEndsWithItsConnectionIsNotHeldAgainstTheNode(t *testing.T) {
+	r := newRig(t)
+	r.pinned()
+	r.Session.OnResult(pins.ResultOfSet(r.route, success))
+	redialled := &mirror.Link{Revision: r.Mirror.GetOrAddLink(r.link.ID).Revision + 1}
+	if _, hasGivenUp := r.Session.OnRouteList(r.Mirror, map[string]*mirror.Link{r.link.ID: redialled}, &southbound.Answer{}); hasGivenUp {
+		t.Error("the node gets no further pins")
+	}
+}
+
+func TestAPinIsDoneOnlyIfThePlainRouteIsDeleted(t *testing.T) {
+	routes := []mirror.Key{newRig(t).route}
+	for deletion, want := range map[*controllerpb.RouteAck]bool{success: true, refusal: false} {
+		ack := &controllerpb.ConfigurationCommandAck{RoutesStatus: []*controllerpb.RouteAck{success, deletion}}
+		if got := pins.ResultOfPin(routes, southbound.Answer{Ack: ack}).IsDone; got != want {
+			t.Errorf("with the deletion answered by %v the pin is done: %t", deletion, got)
+		}
+	}
+}
+
+func TestARouteThatAStepDeletesIsNoLikelyPin(t *testing.T) {
+	r := newRig(t)
+	r.join("a/n1")
+	r.inherit()
+	if kept, deleted := r.LikelyPinned(nil), r.LikelyPinned([]mirror.Key{r.route}); len(kept) != 1 || len(deleted) != 0 {
+		t.Errorf("the likely pins are %v, and %v if the route is deleted", kept, deleted)
+	}
+}

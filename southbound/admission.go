@@ -64,8 +64,8 @@ func (st *stream) admit(view *fsm.View, arrived arrival) verdict {
 }
 
 // reauthenticate checks the registration against a linearizable view, and returns the reason to refuse
-// it, or nil. isDecided is false if the credentials cannot be verified yet, or if no leader answers; the
-// reason is then the former one.
+// it, or nil. isDecided is false if the credentials cannot be verified yet, or if no leader answers. In
+// the last case the reason is the former one.
 func (st *stream) reauthenticate(former error) (reason error, isDecided bool) {
 	view, ok := st.linearizableView()
 	if !ok {

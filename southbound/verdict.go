@@ -12,7 +12,8 @@ type verdict struct {
 	action action
 	// reason says why the node is refused, quarantined or made to register again.
 	reason error
-	// awaitNext blocks until a quarantine is over, and returns the verdict that follows it.
+	// awaitNext blocks until a quarantine is over, and returns the verdict that follows it. That is never
+	// serve: the node has had its answer, and its messages have been discarded.
 	awaitNext func() verdict
 }
 
@@ -105,6 +106,8 @@ func (st *stream) enterQuarantine(reason error) (leave func()) {
 // enterCapacityWait reports a node that waits for a limit of the fleet, and gives back the permits that
 // other groups need. The node counts as waiting in its group until leave is called. mayWait is false if
 // too many of that group wait already.
+//
+// Other limits delay the response headers. This one cannot, since a node tells its group only once it has them.
 func (st *stream) enterCapacityWait() (leave func(), mayWait bool) {
 	if limit := st.blockingFleetLimit(); limit != "" {
 		st.reportLimitWait(string(limit))

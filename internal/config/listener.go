@@ -99,8 +99,8 @@ func (v value) listener(keysOf func(*Listener) table) Listener {
 		Auth:      Auth{Type: AuthNone},
 		Keepalive: defaultKeepalive(v.path),
 	}
-	known := keysOf(&l).fields()
-	maps.Copy(known, ignoredListenerFields())
+	known := ignoredListenerFields()
+	maps.Copy(known, keysOf(&l).fields())
 	found := v.decodeMap(known)
 	found.require("endpoint", acceptedEndpoint)
 	found.checkRoles(l)

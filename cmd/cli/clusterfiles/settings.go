@@ -283,7 +283,7 @@ func (d *directory) warnOfNulls(generated, patch *yaml.Node, path string) {
 }
 
 // warnOfKey adds a warning about a key of the shared settings. Only "config generate" shows it; it is
-// not a input.Problem, which would fail "config check --strict".
+// not an input.Problem, which would fail "config check --strict".
 func (d *directory) warnOfKey(key, format string, args ...any) {
 	d.warnf("%s: %s: %s", d.path(SettingsFile), key, fmt.Sprintf(format, args...))
 }

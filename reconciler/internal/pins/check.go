@@ -115,7 +115,9 @@ func (s *Session) OnRouteList(m *mirror.Mirror, fresh map[string]*mirror.Link, l
 			return lost, false
 		}
 		c.nodeKeepsPins, c.pinningStopped = judgePin(c.lastPinned, m, fresh, hasSuffix[c.lastPinned.Name])
-		lost, hasGivenUp = c.lastPinned, c.pinningStopped
+		if c.pinningStopped {
+			lost, hasGivenUp = c.lastPinned, true
+		}
 	}
 	if c.pinningStopped && list.Digest == nil {
 		for id, link := range fresh {

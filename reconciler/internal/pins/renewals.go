@@ -77,10 +77,11 @@ func (n *Node) siblingEpoch() uint64 {
 	return *n.cachedSiblingEpoch
 }
 
-// OnBatch notes which of the node's routes are pinned, if a sibling's session has begun since the last call. The
-// state does not show their age once all of a channel's members from that time have left.
-func (s *Session) OnBatch(n *Node) {
-	epoch := n.siblingEpoch()
+// RecordPinsOlderThanSibling notes in the node's Session which routes are pinned, if a sibling's session has
+// begun since the last call. The state does not show their age once all of a channel's members from that
+// time have left.
+func (n *Node) RecordPinsOlderThanSibling() {
+	s, epoch := n.Session, n.siblingEpoch()
 	if epoch <= s.siblingEpoch {
 		return
 	}

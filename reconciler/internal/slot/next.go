@@ -35,7 +35,7 @@ type Call struct {
 type Request struct {
 	// Calls are sent without a wait between them.
 	Calls []Call
-	// Then returns the next action.
+	// Then returns the next action. Every request must have it.
 	Then func() Next
 	// OnFailure, if it is set, gets the error for which no handler runs. It may be called more than once.
 	OnFailure func(error)

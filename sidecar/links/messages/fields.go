@@ -65,9 +65,11 @@ func (f *fields) lastVarint() uint64 {
 	return f.integer
 }
 
-// bytes reads the current field as a string or an embedded message.
+// bytes reads the current field as a string or an embedded message. It returns nil if that fails.
 func (f *fields) bytes() []byte {
-	f.consumeAs(protowire.BytesType)
+	if f.consumeAs(protowire.BytesType); f.failed {
+		return nil
+	}
 	return f.content
 }
 

@@ -13,6 +13,9 @@ type Routing struct {
 
 // ReadRouting parses a SLIMHeader without decoding its names. ok is false if the header is malformed,
 // lacks a name, or has a field twice that could steer the message.
+//
+// The guard ends a connection for such a header. So read a field that cannot steer with lastVarint, which
+// never fails.
 func ReadRouting(header []byte) (r Routing, ok bool) {
 	f := fieldsOf(header)
 	for f.next() {
@@ -34,7 +37,8 @@ func ReadRouting(header []byte) (r Routing, ok bool) {
 // known, without its gRPC prefix. The sender's token, which follows the names, may be cut off. ok is
 // false for another kind of message, and if a name is incomplete.
 func NamesAtStart(start []byte) (source, destination EncodedName, ok bool) {
-	r, _ := ReadRouting(enter(enter(start, Publish), fieldHeader)) // A header that is cut off is malformed only behind its names.
+	// A header that is cut off counts as malformed, but has the names that were read up to there.
+	r, _ := ReadRouting(enter(enter(start, Publish), fieldHeader))
 	return r.Source, r.Destination, len(r.Source) > 0 && len(r.Destination) > 0
 }
 

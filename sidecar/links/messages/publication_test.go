@@ -55,6 +55,18 @@ func TestInstancesDifferOnlyInTheirRoutedPart(t *testing.T) {
 	}
 }
 
+func TestAMalformedNameAtTheStartIsNoName(t *testing.T) {
+	for label, header := range map[string]string{
+		"a destination that is a number": "\x0a\x01s\x10\x01",
+		"a second source":                "\x0a\x01s\x12\x01d\x0a\x01t",
+	} {
+		start := append([]byte{0x1a, 0x7f, 0x0a, byte(len(header))}, header...)
+		if source, destination, ok := messages.NamesAtStart(start); ok {
+			t.Errorf("%s: the names are %q and %q", label, source, destination)
+		}
+	}
+}
+
 func TestHeadersAreReadWithoutAllocating(t *testing.T) {
 	encoded := invitation.Encode()
 	allocations := testing.AllocsPerRun(10, func() {

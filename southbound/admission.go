@@ -42,7 +42,7 @@ func (st *stream) admit(view *fsm.View, arrived arrival) verdict {
 	if reason := st.authenticate(view); reason != nil {
 		// A refusal is final, and the node's secret may just have been added. So only a linearizable
 		// view can refuse it (protocol A6).
-		switch reason, isDecided := st.reauthenticate(reason); {
+		switch isDecided, reason := st.reauthenticate(reason); {
 		case !isDecided:
 			return quarantine(reason, st.awaitAuthentication)
 		case reason != nil:
@@ -66,13 +66,13 @@ func (st *stream) admit(view *fsm.View, arrived arrival) verdict {
 // reauthenticate checks the registration against a linearizable view, and returns the reason to refuse
 // it, or nil. isDecided is false if the credentials cannot be verified yet, or if no leader answers. In
 // the last case the reason is the former one.
-func (st *stream) reauthenticate(former error) (reason error, isDecided bool) {
+func (st *stream) reauthenticate(former error) (isDecided bool, reason error) {
 	view, ok := st.linearizableView()
 	if !ok {
-		return former, false
+		return false, former
 	}
 	reason = st.authenticate(view)
-	return reason, !errors.Is(reason, ErrAuthUnavailable)
+	return !errors.Is(reason, ErrAuthUnavailable), reason
 }
 
 // linearizableView reads the state through the leader. It returns false if no leader answers in time.
@@ -132,7 +132,7 @@ func (st *stream) retryUnlessDraining() verdict {
 func (st *stream) awaitAuthentication() verdict {
 	var tries sleep.Backoff
 	for {
-		switch reason, isDecided := st.reauthenticate(nil); {
+		switch isDecided, reason := st.reauthenticate(nil); {
 		case isDecided && reason == nil:
 			return retry(errUndecided)
 		case isDecided:

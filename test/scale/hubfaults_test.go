@@ -43,10 +43,8 @@ func hubFaultScenarios() (all []scenario) {
 // measureHubFault notes what the failure of a hub costs the leader, and how long the sites' names do not work.
 func (r *run) measureHubFault(binaries process.Binaries) {
 	routesOfSite := r.names * (r.groups - 1)
-	withdrawals := routesOfSite // The sidecars of 0.7.0 pass every one.
-	if !r.isBefore {
-		r.Run("withdrawals", func(b *testing.B) { withdrawals = countWithdrawals(b, binaries, routesOfSite) })
-	}
+	var withdrawals int
+	r.Run("withdrawals", func(b *testing.B) { withdrawals = countWithdrawals(b, binaries, routesOfSite) })
 	f := newStandInFleet(r.B, r.limited(binaries), r.groups, r.names, withdrawals)
 	r.members = f.members
 	leader := f.members[0]

@@ -58,8 +58,6 @@ type run struct {
 
 	emptyMemory, emptyGoroutines float64
 
-	// isBefore is true for the run of the binaries to compare with.
-	isBefore bool
 	// earlier is the run of the binaries to compare with, and coldPeak the leader's megabytes after a cold start.
 	earlier  *run
 	coldPeak float64

@@ -84,7 +84,7 @@ func BenchmarkScale(b *testing.B) {
 	defer debug.SetGCPercent(debug.SetGCPercent(200)) // the fleet takes the replicas' processors
 	for _, s := range slices.Concat(hubScenarios(), fleetScenarios(), churnScenarios(), siteScenarios(), failoverScenarios()) {
 		b.Run(s.name, func(b *testing.B) {
-			old, now := &run{scenario: s, isBefore: true}, &run{scenario: s}
+			old, now := &run{scenario: s}, &run{scenario: s}
 			if *before != "" {
 				now.earlier = old
 				b.Run("before", func(b *testing.B) { old.measure(b, process.Binaries(*before)) })

@@ -93,7 +93,8 @@ func (d *routeDriver) fillStep(with *compareContext, limits stepLimits) (next ro
 		}
 		before := next
 		d.compareName(with, d.batch.WithCurrentState(with.view, name), &next)
-		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):]) + pins.CommandBytes(next.pins[len(before.pins):]...)
+		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):])
+		size += pins.CommandBytes(next.pins[len(before.pins):]...)
 		full := size > limits.bytes || max(len(next.deletes), len(next.sets), 3*len(next.pins), len(next.deleteAfterSet)) > limits.routes || next.interruptedRouteCount > limits.interruptedRoutes
 		if full && !before.isEmpty() {
 			// Leave this name for the next step, but keep the rechecks that comparing it has produced:

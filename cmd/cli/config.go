@@ -85,7 +85,8 @@ func inspectConfig(ctx context.Context, path string) (problems []input.Problem, 
 		problems = append(problems, preflight.SharedAuthorities(ctx, path, settings)...)
 	}
 	// A node keeps all its settings under "services", which a replica ignores as an unknown key.
-	if at := slices.IndexFunc(problems, func(p input.Problem) bool { return p.Key == "services" }); at >= 0 && settings != nil && settings.IsNodesFile {
+	isServices := func(p input.Problem) bool { return p.Key == "services" }
+	if at := slices.IndexFunc(problems, isServices); at >= 0 && settings != nil && settings.IsNodesFile {
 		problems[at].Text = "this is a SLIM node's file, which only the node can check, and with which no replica starts"
 		return problems, " was not checked as a node's file"
 	}

@@ -28,7 +28,8 @@ func addSecretCommand(c *client.Client, word groupTermAndRPCs, set func(command 
 		}
 		return set(command, args[0], secret)
 	}, groupNames(c))
-	add.Flags().StringVar(&file, secretFileFlag, "", "read the secret from this `file` instead (\"-\": standard input), without its trailing newline")
+	add.Flags().StringVar(&file, secretFileFlag, "",
+		"read the secret from this `file` instead (\"-\": standard input), without its trailing newline")
 	return add
 }
 

@@ -40,7 +40,8 @@ func newDev() *cobra.Command {
 			"Each simulated node has a sidecar. " + simulatedMessages + "\n\n" +
 			"Everything listens on 127.0.0.1. Nodes and replicas connect with TLS; operators need no credentials, " +
 			"so every user of the machine can administer the cluster.\n\n" +
-			"Your other commands ask this cluster if no server or context is set, this machine has no replica's socket, and " + client.DefaultServer + " refuses; " +
+			"Your other commands ask this cluster if no server or context is set, this machine has no replica's socket, and " +
+			client.DefaultServer + " refuses; " +
 			"a change says so on standard error. Of several dev clusters they ask the oldest.",
 		Example: "  slim-cp dev\n  slim-cp dev --groups 20 --topology star\n  slim-cp dev --no-fleet --data-dir ./dev",
 		Args:    cobra.NoArgs,

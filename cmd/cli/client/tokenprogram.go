@@ -54,7 +54,8 @@ func (p *tokenProgram) authorization(ctx context.Context, line string) (string, 
 	var text tokenOutput
 	program.Stdout, program.Stderr, program.WaitDelay = &text, os.Stderr, time.Second
 	if err := program.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return "", cmp.Or(ctx.Err(), errors.New(err.Error())) // Do not wrap err, or the token program's exit code would become that of this command.
+		// Do not wrap err, or the token program's exit code would become that of this command.
+		return "", cmp.Or(ctx.Err(), errors.New(err.Error()))
 	}
 	var credential struct{ Status struct{ Token string } }
 	if json.Unmarshal(text, &credential) == nil {

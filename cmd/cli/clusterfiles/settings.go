@@ -211,7 +211,9 @@ func (d *directory) clusterWideProblems(settings *yaml.Node) (problems []input.P
 		}
 	}
 	if lookUp(settings, "encryption", "keys") == nil {
-		problems = append(problems, input.Problem{Key: "encryption", Warning: true, Text: "without their keys, replicas cannot open secrets that are already encrypted"})
+		problems = append(problems, input.Problem{
+			Key: "encryption", Warning: true, Text: "without their keys, replicas cannot open secrets that are already encrypted",
+		})
 	}
 	return problems
 }

@@ -58,7 +58,9 @@ func PlanProof(view *fsm.View, m *mirror.Mirror, route mirror.Key, longList int)
 //
 // Say that an agent at site a restarts. Site b has routed the old instance to the hub, and routes the new one
 // there too, so a remaining route harms nobody. If an instance starts at b itself, that route would take its sessions.
-func CheckUnproven(view *fsm.View, nodeID string, m *mirror.Mirror, isUnchanged func(service string) bool) (harms bool, harmless []fsm.NameKey) {
+func CheckUnproven(
+	view *fsm.View, nodeID string, m *mirror.Mirror, isUnchanged func(service string) bool,
+) (harms bool, harmless []fsm.NameKey) {
 	forwarding := view.ForwardingLinks(nodeID)
 	for route, service := range m.UnprovenDeletions {
 		if _, connected := m.Link(route.LinkID); !connected || isUnchanged(service) {

@@ -207,6 +207,42 @@ func TestSpareHubThatIsDownIsAWarning(t *testing.T) {
 	}
 }
 
+// A node that hangs after its start reports no names, and its sidecar may lose the replicas meanwhile.
+func TestSpareHubWhoseApplicationsAreNotKnownIsARisk(t *testing.T) {
+	for name, c := range map[string]struct {
+		meanwhile    func(*fleet)
+		impact, want string
+	}{
+		"it has never answered": {func(*fleet) {}, "unknown", "its applications are not known"},
+		"it has answered":       {func(f *fleet) { f.confirmAll() }, "none", "messages go around it"},
+		"it has reported names": {func(f *fleet) { f.announce("h/1", "platform") }, "none", "messages go around it"},
+		"it has lost power": {
+			func(f *fleet) {
+				f.do(&slimcppb.SetAside{NodeId: "h/1", Session: f.sessions["h/1"].name, State: fsm.Unreachable})
+			},
+			"none", "messages go around it",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := twoHubs(t)
+			f.announce("i/1", "platform")
+			f.remove("h/1")
+			f.register("h/1", gateway("h-ext:1"))
+			c.meanwhile(f)
+			f.cutOff("h/1")
+			f.avoid("h/1")
+			f.pass(time.Hour)
+			answer := f.convergence()
+			outage := findings.Of(answer).With(groupDisconnected).About("h")
+			atRisk := answer.GetSummary().GetMessagesAtRisk()
+			if atRisk != (c.impact == "unknown") || len(outage) != 1 || !strings.Contains(outage[0].GetCause(), c.want) {
+				t.Errorf("messages are at risk: %v, with %v", atRisk, findings.Of(answer))
+			}
+			f.wantHubsDown(t, c.impact, 1)
+		})
+	}
+}
+
 // wantHubsDown checks that the metric has so many hubs with an impact, and none with another.
 func (f *fleet) wantHubsDown(t *testing.T, impact string, count float64) {
 	t.Helper()

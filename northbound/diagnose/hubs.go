@@ -101,7 +101,16 @@ func (c *checker) computeDownGroupRole(group string) downGroupRole {
 	if id := c.cutOffNodeWithOldRoutes(group); id != "" {
 		return downGroupRole{isHub: true, lossUncertain: true, lossText: fmt.Sprintf("node %s is cut off, and its routes may still lead to it", id)}
 	}
+	if c.view.AnyMember(group, c.mayHideApplications) {
+		return downGroupRole{isHub: true, lossUncertain: true, lossText: "its applications are not known"}
+	}
 	return downGroupRole{isHub: true, isSpare: len(neighbours) > 0}
+}
+
+// mayHideApplications reports whether a node was cut off before it had reported a name or answered a
+// request, as when it hangs after a start. That it has no names then does not show that it has no applications.
+func (c *checker) mayHideApplications(node *fsm.Node) bool {
+	return IsOnlyCutOff(node) && node.Acked == 0 && !c.hasNames(node.ID)
 }
 
 // isHub reports whether other groups dial a group to reach further groups: one of its neighbours cannot

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -29,7 +28,7 @@ func newImport() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			if !dryRun {
-				return &exitError{code: exit.Usage, err: errors.New(`--dry-run is required: "slim-cp serve" does the import`)}
+				return exit.UsageErrorf(`--dry-run is required: "slim-cp serve" does the import`)
 			}
 			return previewImport(command, file)
 		},

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
 	"github.com/slim-cp/slim-cp/server"
@@ -30,24 +31,14 @@ const (
 	exitUnknownSchema = 12
 )
 
-// exitError carries an exit code of serve.
-type exitError struct {
-	err  error
-	code int
-}
-
-func (e *exitError) Error() string { return e.err.Error() }
-func (e *exitError) Unwrap() error { return e.err }
-func (e *exitError) ExitCode() int { return e.code }
-
 func withExitCode(err error) error {
 	switch {
 	case errors.Is(err, cluster.ErrRemoved):
-		return &exitError{err: err, code: exitRemoved}
+		return exit.WithCode(exitRemoved, err)
 	case errors.Is(err, cluster.ErrUnknownSchema):
-		return &exitError{err: err, code: exitUnknownSchema}
+		return exit.WithCode(exitUnknownSchema, err)
 	case errors.Is(err, cluster.ErrStoreFailed):
-		return &exitError{err: err, code: exitStoreFailed}
+		return exit.WithCode(exitStoreFailed, err)
 	}
 	return err
 }

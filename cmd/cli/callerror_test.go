@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
-	"github.com/slim-cp/slim-cp/test/rig/clitest"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 // hanger accepts connections and hangs up: it wants something that the client does
@@ -34,8 +34,8 @@ func hanger(t *testing.T) string {
 
 // TestConnectionHints: what a security mismatch looks like is not what it is.
 func TestConnectionHints(t *testing.T) {
-	trusted := clitest.NewAuthority(t)
-	certificate, key := trusted.Issue(t, "server")
+	trusted := authority.New(t)
+	certificate, key := trusted.IssueFiles(t, "server")
 	pair, err := tls.LoadX509KeyPair(certificate, key)
 	if err != nil {
 		t.Fatal(err)
@@ -56,11 +56,11 @@ func TestConnectionHints(t *testing.T) {
 		"TLS to plain text":           {func(t *testing.T) string { return serve(t, &stub{}) }, "--tls.insecure_skip_verify", noTLS},
 		"no client certificate": {
 			func(t *testing.T) string { return secured(t, tls.RequireAnyClientCert) },
-			"--tls.ca_file " + trusted.File, "the server may want a client certificate: see --tls.cert_file and --tls.key_file",
+			"--tls.ca_file " + trusted.CA(), "the server may want a client certificate: see --tls.cert_file and --tls.key_file",
 		},
 		"another authority": {
 			func(t *testing.T) string { return secured(t, tls.NoClientCert) },
-			"--tls.ca_file " + clitest.NewAuthority(t).File, "--tls.ca_file names the file with the CA to trust",
+			"--tls.ca_file " + authority.New(t).CA(), "--tls.ca_file names the file with the CA to trust",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
@@ -64,7 +65,7 @@ func TestContextsChooseServerAndCredentials(t *testing.T) {
 func TestContextsKeepTLS(t *testing.T) {
 	isolate(t)
 	address := serve(t, &stub{})
-	certificate, key := clitest.NewAuthority(t).Issue(t, "alice")
+	certificate, key := authority.New(t).IssueFiles(t, "alice")
 	for _, tls := range []string{"--tls.insecure_skip_verify", "--tls.ca_file " + certificate, "--tls.cert_file " + certificate + " --tls.key_file " + key} {
 		runLine(t, "", "context add prod --server "+address+" "+tls, exit.Done)
 		for _, line := range []string{"node list", "node list --tls.insecure_skip_verify=false"} {

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
@@ -114,18 +114,17 @@ func TestBadClientFiles(t *testing.T) {
 // files, and in ways that must not work.
 func TestTLS(t *testing.T) {
 	isolate(t)
-	trusted := clitest.NewAuthority(t)
-	serverCertificate, serverKey := trusted.Issue(t, "server")
+	trusted := authority.New(t)
+	serverCertificate, serverKey := trusted.IssueFiles(t, "server")
 	pair, err := tls.LoadX509KeyPair(serverCertificate, serverKey)
 	if err != nil {
 		t.Fatal(err)
 	}
-	clients := x509.NewCertPool()
-	clients.AddCert(trusted.Certificate)
+	clients := trusted.Trust().RootCAs
 	address := serve(t, &stub{}, grpc.Creds(credentials.NewTLS(&tls.Config{
 		Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: clients,
 	})))
-	certificate, key := trusted.Issue(t, "client")
+	certificate, key := trusted.IssueFiles(t, "client")
 	pairFlags := "--tls.cert_file " + certificate + " --tls.key_file " + key
 	inline := func(path string) string {
 		content, err := os.ReadFile(path)
@@ -138,17 +137,17 @@ func TestTLS(t *testing.T) {
 		name, file, line string
 		want             int
 	}{
-		{name: "flags", line: "--server " + address + " --tls.ca_file " + trusted.File + " " + pairFlags},
-		{name: "https", line: "--server https://" + address + " --tls.ca_file " + trusted.File + " " + pairFlags},
+		{name: "flags", line: "--server " + address + " --tls.ca_file " + trusted.CA() + " " + pairFlags},
+		{name: "https", line: "--server https://" + address + " --tls.ca_file " + trusted.CA() + " " + pairFlags},
 		{name: "unverified", line: "--server " + address + " --tls.insecure_skip_verify " + pairFlags},
-		{name: "file, older keys", file: "endpoint: " + address + "\ntls: {ca_file: " + trusted.File + ", cert_file: " + certificate + ", key_file: " + key + "}"},
-		{name: "file, newer keys", file: "endpoint: " + address + "\ntls: {ca_source: {type: file, path: " + trusted.File + "}, source: {type: file, cert: " + certificate + ", key: " + key + "}}"},
-		{name: "file, inline", file: "endpoint: " + address + "\ntls:\n  ca_source:\n    type: pem\n    data: " + inline(trusted.File) + "\n  include_system_ca_certs_pool: false\n  source:\n    type: pem\n    cert: " + inline(certificate) + "\n    key: " + inline(key)},
-		{name: "flags over the file", file: "endpoint: " + address + "\ntls: {ca_source: {type: file, path: missing}, source: {type: file, cert: missing, key: missing}}", line: "--tls.ca_file " + trusted.File + " " + pairFlags},
+		{name: "file, older keys", file: "endpoint: " + address + "\ntls: {ca_file: " + trusted.CA() + ", cert_file: " + certificate + ", key_file: " + key + "}"},
+		{name: "file, newer keys", file: "endpoint: " + address + "\ntls: {ca_source: {type: file, path: " + trusted.CA() + "}, source: {type: file, cert: " + certificate + ", key: " + key + "}}"},
+		{name: "file, inline", file: "endpoint: " + address + "\ntls:\n  ca_source:\n    type: pem\n    data: " + inline(trusted.CA()) + "\n  include_system_ca_certs_pool: false\n  source:\n    type: pem\n    cert: " + inline(certificate) + "\n    key: " + inline(key)},
+		{name: "flags over the file", file: "endpoint: " + address + "\ntls: {ca_source: {type: file, path: missing}, source: {type: file, cert: missing, key: missing}}", line: "--tls.ca_file " + trusted.CA() + " " + pairFlags},
 		{name: "plain text", line: "--server " + address, want: exit.Failed},
 		{name: "unknown authority", line: "--server " + address + " " + pairFlags, want: exit.Failed},
-		{name: "another authority", line: "--server " + address + " --tls.ca_file " + clitest.NewAuthority(t).File + " " + pairFlags, want: exit.Failed},
-		{name: "no client certificate", line: "--server " + address + " --tls.ca_file " + trusted.File, want: exit.Failed},
+		{name: "another authority", line: "--server " + address + " --tls.ca_file " + authority.New(t).CA() + " " + pairFlags, want: exit.Failed},
+		{name: "no client certificate", line: "--server " + address + " --tls.ca_file " + trusted.CA(), want: exit.Failed},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {

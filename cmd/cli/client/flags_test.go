@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
@@ -101,14 +102,14 @@ func TestMalformedEndpoints(t *testing.T) {
 
 func TestEveryVariable(t *testing.T) {
 	clitest.Isolate(t)
-	authority := clitest.NewAuthority(t)
-	certificate, key := authority.Issue(t, "client")
+	trusted := authority.New(t)
+	certificate, key := trusted.IssueFiles(t, "client")
 	for name, value := range map[string]string{
 		"BASIC_AUTH_CREDS":         "ann:pass:word",
 		"SERVER":                   "env.example:2",
 		"TIMEOUT":                  "1m30s",
 		"TLS_INSECURE_SKIP_VERIFY": "true",
-		"TLS_CA_FILE":              authority.File,
+		"TLS_CA_FILE":              trusted.CA(),
 		"TLS_CERT_FILE":            certificate,
 		"TLS_KEY_FILE":             key,
 	} {

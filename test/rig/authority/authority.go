@@ -75,6 +75,13 @@ func (a *Authority) Issue(tb testing.TB, name string, dnsNames ...string) string
 	return a.IssueUntil(tb, time.Now().Add(time.Hour), name, dnsNames...)
 }
 
+// IssueFiles is Issue for a caller that needs the paths of the certificate and its key.
+func (a *Authority) IssueFiles(tb testing.TB, name string) (certificate, key string) {
+	tb.Helper()
+	a.Issue(tb, name)
+	return a.Path(name + ".pem"), a.Path(name + ".key")
+}
+
 // IssueUntil is Issue for a certificate that is valid until a certain time.
 func (a *Authority) IssueUntil(tb testing.TB, until time.Time, name string, dnsNames ...string) string {
 	tb.Helper()

@@ -43,24 +43,33 @@ services:
 // BenchmarkLinks compares a link whose TLS the hub's sidecar terminates with one whose TLS the hub's node
 // terminates, and with one that a guard reads. It then compares nodes that have a thread for each processor with
 // nodes that have one.
-// With -before it first compares the sidecar with that of other binaries.
+// With -before it first compares the sidecar with that of other binaries. Each comparison is a case with
+// links of its own, so that none counts the memory that an earlier one has used.
 func BenchmarkLinks(b *testing.B) {
 	binaries, err := process.Build()
 	if err != nil {
 		b.Fatal(err)
 	}
 	const heading, allThreads = "  %-58s %10s %10s %6s\n", 0
-	bySidecar := startLink(b, binaries, true, allThreads)
+	usual := func(b *testing.B) *link { return startLink(b, binaries, true, allThreads) }
 	if *before != "" {
-		fmt.Printf(heading, "the sidecar", "before", "now", "ratio")
-		compareLinks(startLink(b, process.Binaries(*before), true, allThreads), bySidecar)
+		b.Run("before", func(b *testing.B) {
+			fmt.Printf(heading, "the sidecar", "before", "now", "ratio")
+			compareLinks(startLink(b, process.Binaries(*before), true, allThreads), usual(b))
+		})
 	}
-	fmt.Printf(heading, "TLS is terminated by the", "node", "sidecar", "ratio")
-	compareLinks(startLink(b, binaries, false, allThreads), bySidecar)
-	fmt.Printf(heading, "the guard, with 1,000 rules", "none", "enforce", "ratio")
-	compareLinks(bySidecar, startLink(b, binaries, true, allThreads, guardWithRules(1000)))
-	fmt.Printf(heading, "threads of each node", fmt.Sprint(runtime.NumCPU()), "1", "ratio")
-	compareLinks(bySidecar, startLink(b, binaries, true, 1))
+	b.Run("tls", func(b *testing.B) {
+		fmt.Printf(heading, "TLS is terminated by the", "node", "sidecar", "ratio")
+		compareLinks(startLink(b, binaries, false, allThreads), usual(b))
+	})
+	b.Run("guard", func(b *testing.B) {
+		fmt.Printf(heading, "the guard, with 1,000 rules", "none", "enforce", "ratio")
+		compareLinks(usual(b), startLink(b, binaries, true, allThreads, guardWithRules(1000)))
+	})
+	b.Run("threads", func(b *testing.B) {
+		fmt.Printf(heading, "threads of each node", fmt.Sprint(runtime.NumCPU()), "1", "ratio")
+		compareLinks(usual(b), startLink(b, binaries, true, 1))
+	})
 }
 
 // guardWithRules makes each message of the dialler take the longest way to its verdict.

@@ -3,7 +3,6 @@
 package e2e_test
 
 import (
-	"fmt"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -29,7 +28,6 @@ func TestHowTos(t *testing.T) {
 
 	// test/upgrade has two versions; here only the steps count. test/drills has the hubs and sidecars.
 	links := s.linkIDs()
-	s.shell(workstation, fmt.Sprintf("ln -s %q slim-cp.new", binaries.Path("slim-cp")))
 	for _, heading := range []string{"Prepare", "Restart each replica", "Roll back", "Finalize"} {
 		s.section("upgrade.md", heading)
 	}

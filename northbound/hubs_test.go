@@ -207,36 +207,50 @@ func TestSpareHubThatIsDownIsAWarning(t *testing.T) {
 	}
 }
 
-// A node that hangs after its start reports no names, and its sidecar may lose the replicas meanwhile.
+// A node that hangs after its start reports no names, and may lose its stream meanwhile.
 func TestSpareHubWhoseApplicationsAreNotKnownIsARisk(t *testing.T) {
+	cutOffAfter := func(before func(*fleet)) func(*fleet) {
+		return func(f *fleet) { before(f); f.cutOff("h/1") }
+	}
+	loseReplica := func(f *fleet) {
+		f.do(&slimcppb.SessionLost{Session: f.sessions["h/1"].name, Reason: slimcppb.LossReason_LOSS_REASON_UNREACHABLE})
+	}
+	losePower := func(f *fleet) {
+		f.do(&slimcppb.SetAside{NodeId: "h/1", Session: f.sessions["h/1"].name, State: fsm.Unreachable})
+	}
+	stayAside := func(f *fleet) {
+		f.do(&slimcppb.SetAside{NodeId: "h/1", Session: f.sessions["h/1"].name, State: fsm.Returning})
+		f.pass(time.Minute)
+	}
 	for name, c := range map[string]struct {
-		meanwhile    func(*fleet)
-		impact, want string
+		afterStart func(*fleet)
+		impact     string
 	}{
-		"it has never answered": {func(*fleet) {}, "unknown", "its applications are not known"},
-		"it has answered":       {func(f *fleet) { f.confirmAll() }, "none", "messages go around it"},
-		"it has reported names": {func(f *fleet) { f.announce("h/1", "platform") }, "none", "messages go around it"},
-		"it has lost power": {
-			func(f *fleet) {
-				f.do(&slimcppb.SetAside{NodeId: "h/1", Session: f.sessions["h/1"].name, State: fsm.Unreachable})
-			},
-			"none", "messages go around it",
-		},
+		"it is cut off at once":          {func(f *fleet) { f.cutOff("h/1") }, "unknown"},
+		"without a sidecar or a replica": {loseReplica, "unknown"},
+		"it has never stepped back":      {cutOffAfter(stayAside), "unknown"},
+		"it has stopped":                 {func(f *fleet) { f.lose("h/1") }, "none"},
+		"it has lost power":              {cutOffAfter(losePower), "none"},
+		"it has confirmed routes":        {cutOffAfter((*fleet).linkUp), "none"},
+		"it has reported names":          {cutOffAfter(func(f *fleet) { f.announce("h/1", "platform") }), "none"},
+		"it has had nothing to confirm":  {cutOffAfter(func(f *fleet) { f.pass(time.Minute) }), "none"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := twoHubs(t)
 			f.announce("i/1", "platform")
 			f.remove("h/1")
 			f.register("h/1", gateway("h-ext:1"))
-			c.meanwhile(f)
-			f.cutOff("h/1")
+			c.afterStart(f)
 			f.avoid("h/1")
 			f.pass(time.Hour)
-			answer := f.convergence()
+			answer, isRisk := f.convergence(), c.impact == "unknown"
 			outage := findings.Of(answer).With(groupDisconnected).About("h")
-			atRisk := answer.GetSummary().GetMessagesAtRisk()
-			if atRisk != (c.impact == "unknown") || len(outage) != 1 || !strings.Contains(outage[0].GetCause(), c.want) {
-				t.Errorf("messages are at risk: %v, with %v", atRisk, findings.Of(answer))
+			if !answer.GetConverged() || answer.GetSummary().GetMessagesAtRisk() != isRisk || len(outage) != 1 ||
+				strings.HasSuffix(outage[0].GetCause(), "its own applications are not known") != isRisk {
+				t.Errorf("converged: %v, with %v", answer.GetConverged(), findings.Of(answer))
+			}
+			if losses := f.diagnosis().Findings.Where(func(f *diagnose.Finding) bool { return f.Impact == diagnose.Loss }); len(losses) > 0 {
+				t.Errorf("messages go around the hub, but status has the losses %q", losses.Texts())
 			}
 			f.wantHubsDown(t, c.impact, 1)
 		})

@@ -60,8 +60,13 @@ func (c *checker) checkOutage(group *fsm.Group) *Finding {
 
 // mayHaveKeptLinks reports whether a node without a stream may have kept its links.
 func (c *checker) mayHaveKeptLinks(node *fsm.Node) bool {
+	return mayStillRun(node) && !c.hasLinkDown(node)
+}
+
+// mayStillRun reports whether a node without a stream has neither departed nor been seen to end.
+func mayStillRun(node *fsm.Node) bool {
 	ended := !node.HasSidecar() && node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED
-	return node.State == fsm.NodePresent && !ended && !c.hasLinkDown(node)
+	return node.State == fsm.NodePresent && !ended
 }
 
 // unlinkedFinding returns the finding for two groups that the topology links but that have no link. It

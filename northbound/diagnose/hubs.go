@@ -101,16 +101,16 @@ func (c *checker) computeDownGroupRole(group string) downGroupRole {
 	if id := c.cutOffNodeWithOldRoutes(group); id != "" {
 		return downGroupRole{isHub: true, lossUncertain: true, lossText: fmt.Sprintf("node %s is cut off, and its routes may still lead to it", id)}
 	}
-	if c.view.AnyMember(group, c.mayHideApplications) {
-		return downGroupRole{isHub: true, lossUncertain: true, lossText: "its applications are not known"}
-	}
 	return downGroupRole{isHub: true, isSpare: len(neighbours) > 0}
 }
 
-// mayHideApplications reports whether a node was cut off before it had reported a name or answered a
-// request, as when it hangs after a start. That it has no names then does not show that it has no applications.
+// mayHideApplications reports whether a hub's node may run applications that the state does not know: it has
+// lost its stream during its start, before it had reported a name or confirmed a route, as when it hangs.
+//
+// A node that had started long before may just have had nothing to confirm in its last session.
 func (c *checker) mayHideApplications(node *fsm.Node) bool {
-	return IsOnlyCutOff(node) && node.Acked == 0 && !c.hasNames(node.ID)
+	wasStarting := node.Aside.State == fsm.Returning || node.LastSession.At.Sub(node.StartedAt) < overdueAfter
+	return mayStillRun(node) && !node.GoesDown() && wasStarting && node.Acked == 0 && !c.hasNames(node.ID)
 }
 
 // isHub reports whether other groups dial a group to reach further groups: one of its neighbours cannot
@@ -288,13 +288,23 @@ func (c *checker) downgradeSpareOutages(all Findings) {
 		case slices.ContainsFunc(f.Groups, c.isDownSpareHub):
 			f.Impact, f.Blocking, f.Routine, f.aboutSpareHub = None, false, false, true
 			if isOutage(f) {
-				f.outageSummary += "; messages go around it"
-				f.Cause = f.outageSummary
+				c.describeSpareOutage(f)
 			}
 		case isLinkNotUp(f) && slices.ContainsFunc(f.Groups, c.isReturningSpareHub):
 			f.Impact = None
 		}
 	}
+}
+
+// describeSpareOutage says in the outage of a spare hub that messages go around it. Those of the hub's own
+// applications cannot, so they are at risk if it may have some.
+func (c *checker) describeSpareOutage(outage *Finding) {
+	outage.outageSummary += "; messages go around it"
+	if c.view.AnyMember(outage.Subject.Name, c.mayHideApplications) {
+		outage.outageSummary += ", but its own applications are not known"
+		outage.Impact = Unknown
+	}
+	outage.Cause = outage.outageSummary
 }
 
 // WithoutSpareHubEffects returns the findings, leaving out those that follow from the outage of a spare hub.

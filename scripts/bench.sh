@@ -14,7 +14,8 @@
 #   slow-disks   the time until a change succeeds after the leader is killed, with slow syncs, beside etcd
 #   idle         the CPU time and bytes of three idle replicas, beside etcd; as root, with nft
 #   upstream     a restart, a cold start and a new route, beside upstream's control plane; needs Rust once
-#   links        a link of real nodes: with mTLS by the sidecar or the node, with the guard, with single threads
+#   links        a link of real nodes: with mTLS by the sidecar or the node, with the guard, with single threads;
+#                its cases are before, tls, guard and threads
 #   calls        the time of a real application's call to another site, beside that of its path; as root
 #   first        a new real client's time to its first answer, with replicas 80 ms away; as root
 #   clients      how long new real clients wait when the leader goes; as root

@@ -174,6 +174,10 @@ func TestRestoreThatReachedTheOthersStays(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				// A restore returns when a majority has it. That includes a, which is about to drop it.
+				for _, other := range []string{"b", "c"} {
+					eventually(t, other+" has the restore", func() bool { return e.replicas[other].View().Generation() == restored.Generation })
+				}
 				if written {
 					e.transfer("b")
 					last := propose(t, e.replicas["b"], register(3))

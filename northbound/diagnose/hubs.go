@@ -109,8 +109,10 @@ func (c *checker) computeDownGroupRole(group string) downGroupRole {
 //
 // A node that had started long before may just have had nothing to confirm in its last session.
 func (c *checker) mayHideApplications(node *fsm.Node) bool {
+	mayBeAlive := mayStillRun(node) && !node.GoesDown()
 	wasStarting := node.Aside.State == fsm.Returning || node.LastSession.At.Sub(node.StartedAt) < overdueAfter
-	return mayStillRun(node) && !node.GoesDown() && wasStarting && node.Acked == 0 && !c.hasNames(node.ID)
+	hasReported := node.Acked > 0 || c.hasNames(node.ID)
+	return mayBeAlive && wasStarting && !hasReported
 }
 
 // isHub reports whether other groups dial a group to reach further groups: one of its neighbours cannot

@@ -151,7 +151,9 @@ func (a *applier) applyRouteListAudit(node *Node, audit *slimcppb.Audit) {
 	}
 	for _, message := range audit.GetAbsent() {
 		if record, at, ok := find(message); ok && record.Announcers[at].SaidAt <= audit.GetAsked() {
+			removed := record.Announcers[at]
 			a.removeAnnouncer(record, at)
+			a.noteLossByRestart(record.Name, removed)
 		}
 	}
 	for _, message := range audit.GetKept() {

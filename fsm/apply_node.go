@@ -97,14 +97,14 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 	var detailsBefore []ConnectionDetail
 	if known {
 		*node = *old
-		detailsBefore = old.Details
+		detailsBefore, node.Lost = old.Details, a.servicesStillLost(old)
 	}
 	node.Sessions = append(slices.Clone(node.Sessions), session)
 	slices.SortFunc(node.Sessions, func(a, b Session) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), a.Name.Compare(b.Name))
 	})
 	node.State = NodePresent
-	node.LastSession, node.LastNames, node.Lost = LostSession{}, LastNames{}, LostServices{}
+	node.LastSession, node.LastNames = LostSession{}, LastNames{}
 	if newest, _ := node.CommandSession(); newest.Name == session.Name {
 		a.setCommandSession(node, newest)
 		if known {
@@ -234,7 +234,7 @@ func (a *applier) departNode(command *slimcppb.DepartNode) Result {
 func (a *applier) depart(old *Node, state NodeState) {
 	node := *old
 	node.State, node.SiblingFaults, node.LastNames = state, nil, a.summarizeLastNames(node.ID)
-	node.Lost = a.servicesLostWith(&node)
+	node.Lost = a.servicesLostWith(old, state)
 	node.Failures, node.StaleLinks = nil, nil
 	a.setNode(&node)
 	a.addNodeToFeed(node.ID)

@@ -7,17 +7,53 @@ import (
 	"time"
 )
 
-// maxLostServices is the most services that LostServices lists.
-const maxLostServices = 64
+const (
+	// maxLostServices is the most services that LostServices lists.
+	maxLostServices = 64
+	// returnPeriod is how long the applications of a node that has started get to connect again. A service
+	// that stays away for longer has ended.
+	returnPeriod = 2 * time.Minute
+)
 
-// LostServices are the services that nobody has announced since a node departed with their last
-// instance (protocol D8).
+// LostServices are the services that nobody has announced since a node departed or restarted with their
+// last instance (protocol D8).
 //
 // Say that n1 and n2 both serve x, and both die. When n1 departs, n2 still announces x, so x is lost
 // with n2 alone. An instance on n3 takes x off that list for good, also if it ends a moment later.
 type LostServices struct {
 	Services []string  // the first maxLostServices, in the form of ServiceOf
-	At       time.Time // when the node departed; zero if Services is empty
+	At       time.Time // when the latest of them was lost; zero if Services is empty
+}
+
+// with returns the list with one more service, unless it has that service or is full.
+func (l LostServices) with(service string, now time.Time) LostServices {
+	if len(l.Services) == maxLostServices || slices.Contains(l.Services, service) {
+		return l
+	}
+	return LostServices{Services: append(slices.Clip(l.Services), service), At: now}
+}
+
+// LostServices returns the services that are missing because the node is down. It returns none while
+// the node is connected, since its applications may be about to return.
+func (n *Node) LostServices() LostServices {
+	if n.Connected() || n.State == NodePresent && !n.isInReturnPeriod(n.LastSession.At) {
+		return LostServices{}
+	}
+	return n.Lost
+}
+
+func (n *Node) isInReturnPeriod(at time.Time) bool { return at.Sub(n.StartedAt) < returnPeriod }
+
+// servicesStillLost returns the lost services that a node keeps when it registers again or departs. A node
+// in a crash loop thus keeps those that it had before the first crash.
+func (a *applier) servicesStillLost(node *Node) LostServices {
+	switch {
+	case a.meta.ActiveSchema < crashLoopSchema:
+		return LostServices{}
+	case node.Connected() && node.isInReturnPeriod(a.now()):
+		return node.Lost
+	}
+	return node.LostServices()
 }
 
 type lostServiceKey struct{ service, node string }
@@ -26,12 +62,13 @@ func lessLostService(a, b lostServiceKey) bool {
 	return cmp.Or(strings.Compare(a.service, b.service), strings.Compare(a.node, b.node)) < 0
 }
 
-// servicesLostWith returns the services of which a departing node has the last instance. It returns
-// none if the node is drained or evicted, or has deregistered.
-func (a *applier) servicesLostWith(node *Node) (lost LostServices) {
-	if a.meta.ActiveSchema < diagnosisSchema || node.State != NodeDeparted || node.Drained() {
-		return lost
+// servicesLostWith returns the lost services of a node that departs: those that it has lost before, and those
+// of which it has the last instance. It returns none if the node is drained or evicted, or has deregistered.
+func (a *applier) servicesLostWith(node *Node, state NodeState) LostServices {
+	if a.meta.ActiveSchema < diagnosisSchema || state != NodeDeparted || node.Drained() {
+		return LostServices{}
 	}
+	lost := a.servicesStillLost(node)
 	checked := "" // Names are in order, so the instances of a service follow each other.
 	for name := range a.NamesOf(node.ID) {
 		record, at, ok := a.findAnnouncer(name, node.ID)
@@ -40,13 +77,29 @@ func (a *applier) servicesLostWith(node *Node) (lost LostServices) {
 		}
 		checked = ServiceOf(name)
 		if !a.servedByOtherNode(node.ID, name) {
-			lost.Services, lost.At = append(lost.Services, checked), a.now()
+			lost = lost.with(checked, a.now())
 		}
 		if len(lost.Services) == maxLostServices {
 			break
 		}
 	}
 	return lost
+}
+
+// noteLossByRestart adds a service to a node's lost services if an audit has just removed its last instance,
+// which the node had announced before its restart. A node that restarts within its grace never departs.
+func (a *applier) noteLossByRestart(name Name, removed Announcer) {
+	old, ok := a.Node(removed.NodeID)
+	if !ok || a.meta.ActiveSchema < crashLoopSchema || old.Drained() || len(old.Lost.Services) == maxLostServices {
+		return
+	}
+	session, _ := old.CommandSession()
+	endedWithRestart := removed.Epoch < session.Epoch && old.isInReturnPeriod(a.now())
+	if endedWithRestart && a.isServing(name, removed) && !a.servedByOtherNode("", name) {
+		node := *old
+		node.Lost = old.Lost.with(ServiceOf(name), a.now())
+		a.setNode(&node)
+	}
 }
 
 // isServing reports whether other groups can rely on an announcement. A withdrawal counts even if it
@@ -76,7 +129,7 @@ func (t *tables) servedByOtherNode(nodeID string, service Name) bool {
 	return false
 }
 
-// clearLostService removes a service that has a new announcer from the lost services of all departed nodes.
+// clearLostService removes a service that has a new announcer from the lost services of all nodes.
 func (a *applier) clearLostService(name Name, announcer Announcer) {
 	if a.lost.len() == 0 || !a.isServing(name, announcer) {
 		return
@@ -116,7 +169,8 @@ func (a *applier) indexLostServices(old, node *Node) {
 
 func (v *validator) validateLostServices(node *Node) {
 	count := len(node.Lost.Services)
-	if count > maxLostServices || count > 0 && node.State != NodeDeparted {
+	mayHaveSome := node.State == NodeDeparted || node.State == NodePresent && v.meta.ActiveSchema >= crashLoopSchema
+	if count > maxLostServices || count > 0 && !mayHaveSome {
 		v.addProblem("node %q in state %d cannot have lost %d services", node.ID, node.State, count)
 	}
 }

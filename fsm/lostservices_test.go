@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func TestServiceIsLostWithItsLastNode(t *testing.T) {
@@ -27,7 +29,6 @@ func TestServiceIsLostWithItsLastNode(t *testing.T) {
 		"doubted":                     {before: func(h *history, own, _ SessionName) { h.announce(own, x1); h.withdraw(own, x1) }},
 		"drained":                     {before: func(h *history, _, _ SessionName) { h.must(drainCommand("a/n", true)) }},
 		"a new instance for a moment": {after: func(h *history, _, other SessionName) { h.announce(other, x2); h.withdraw(other, x2) }},
-		"the node returns":            {after: func(h *history, _, _ SessionName) { h.register("a", "n") }},
 		"forgotten":                   {after: func(h *history, _, _ SessionName) { h.must(forgetNodeCommand("a/n")) }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -88,5 +89,90 @@ func TestUnverifiedWithdrawalOfAConnectedNodePreventsALoss(t *testing.T) {
 	h.depart("a/n", own)
 	if lost := h.node("a/n").Lost.Services; len(lost) > 0 {
 		t.Errorf("%q are lost", lost)
+	}
+}
+
+func TestLostServiceOutlastsAShortRunOfItsNode(t *testing.T) {
+	x1, x2 := appName("x", 1), appName("x", 2)
+	type steps = []func(*history)
+	var (
+		start    = func(h *history) { h.register("a", "n") }
+		crash    = func(h *history) { h.lose(h.commandSession("a/n")) }
+		depart   = func(h *history) { h.must(departCommand("a/n", h.node("a/n").LastSession.Name)) }
+		wait     = func(h *history) { h.clock = h.clock.Add(returnPeriod) }
+		drain    = func(h *history) { h.must(drainCommand("a/n", true)) }
+		audit    = func(h *history) { h.audit("a/n", &slimcppb.Audit{Absent: []*slimcppb.Name{x1.Proto()}}) }
+		announce = func(h *history) { h.announce(h.commandSession("a/n"), x2) }
+		withdraw = func(h *history) { h.withdraw(h.commandSession("a/n"), x2) }
+		doubt    = func(h *history) { h.announce(h.commandSession("a/n"), x1); h.withdraw(h.commandSession("a/n"), x1) }
+		other    = func(h *history) { h.announce(h.register("b", "n"), x2) }
+		restore  = func(h *history) { h.restore(snapshotBytes(t, h.store)) }
+		// The replica of the node's session has died, so the next session opens before that one ends.
+		overtake = func(h *history) { old := h.commandSession("a/n"); start(h); h.lose(old) }
+	)
+	for name, c := range map[string]struct {
+		steps
+		lost bool
+	}{
+		"it departs twice":                 {steps{crash, depart, start, crash, depart}, true},
+		"it departs, and then is down":     {steps{crash, depart, start, crash}, true},
+		"it never departs":                 {steps{crash, start, audit, crash, start, crash}, true},
+		"it departs after a restart":       {steps{crash, start, audit, crash, wait, depart}, true},
+		"it is down for long":              {steps{crash, depart, wait, start, crash, wait, start, crash}, true},
+		"a session overtakes another":      {steps{crash, depart, start, overtake, crash}, true},
+		"it is connected":                  {steps{crash, depart, start}, false},
+		"it has run for long":              {steps{crash, depart, start, wait, crash}, false},
+		"it has run for long, and departs": {steps{crash, depart, start, wait, crash, depart}, false},
+		"an earlier run was long":          {steps{crash, depart, start, wait, crash, start, crash}, false},
+		"a long session is overtaken":      {steps{crash, depart, start, wait, overtake, crash}, false},
+		"the service has returned":         {steps{crash, start, audit, announce, withdraw, crash}, false},
+		"a new instance came first":        {steps{crash, start, announce, audit, withdraw, crash}, false},
+		"it runs elsewhere":                {steps{other, crash, start, audit, crash}, false},
+		"it ended without a restart":       {steps{audit, crash}, false},
+		"it was withdrawn before":          {steps{doubt, crash, start, audit, crash}, false},
+		"the node is drained":              {steps{drain, crash, start, audit, crash}, false},
+		"the state is restored":            {steps{crash, depart, start, restore}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHistory(t)
+			h.announce(h.register("a", "n"), x1)
+			for _, step := range c.steps {
+				step(h)
+				h.reopen()
+				h.check()
+			}
+			if lost := h.node("a/n").LostServices().Services; !slices.Equal(lost, map[bool][]string{true: {"org/ns/x"}}[c.lost]) {
+				t.Errorf("%q are lost", lost)
+			}
+		})
+	}
+}
+
+// The time decides when a lost service is only a warning, so a crash loop must not renew it.
+func TestCrashLoopKeepsTheTimeOfALoss(t *testing.T) {
+	h := newHistory(t)
+	own := h.register("a", "n")
+	h.announce(own, appName("x", 1))
+	h.depart("a/n", own)
+	first := h.clock
+	h.depart("a/n", h.register("a", "n"))
+	if at := h.node("a/n").LostServices().At; !at.Equal(first) {
+		t.Errorf("the service was lost at %v, want %v", at, first)
+	}
+}
+
+func TestRestartEndsEveryLossUnderAnOlderSchema(t *testing.T) {
+	h := newHistoryOf(t, crashLoopSchema-1)
+	x, y := appName("x", 1), appName("y", 1)
+	own := h.register("a", "n")
+	h.announce(own, x)
+	h.depart("a/n", own)
+	own = h.register("a", "n")
+	h.announce(own, y)
+	h.lose(own)
+	h.register("a", "n")
+	h.audit("a/n", &slimcppb.Audit{Absent: []*slimcppb.Name{y.Proto()}})
+	if h.check(); len(h.node("a/n").Lost.Services) > 0 {
+		t.Errorf("%v are lost", h.node("a/n").Lost)
 	}
 }

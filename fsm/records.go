@@ -167,8 +167,8 @@ type Node struct {
 	Wait RouteWait
 	// LastNames are what the node announced when it departed. They are empty while it is present.
 	LastNames LastNames
-	// Lost are the services that lost their last instance when the node departed. It is empty unless
-	// the node has departed.
+	// Lost are the services that lost their last instance when the node departed or restarted. Readers
+	// call LostServices, which leaves them out when they no longer count.
 	Lost LostServices
 }
 

@@ -23,6 +23,9 @@ const failedDialSchema = 12
 // last one.
 const lastCredentialSchema = 12
 
+// crashLoopSchema is the first schema in which a node keeps its lost services when it registers again.
+const crashLoopSchema = 12
+
 // duplicateSchema is the first schema in which the state records which sessions of a node belong to
 // different processes.
 const duplicateSchema = 11

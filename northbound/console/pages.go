@@ -23,7 +23,7 @@ type notFoundError struct {
 	Kind    string `json:"kind"`
 	Asked   string `json:"asked"`
 	Nearest string `json:"nearest"`
-	// LostWith is the departed node that has served a name last. Nearest is then empty.
+	// LostWith is the node that went down with the last instance of a name. Nearest is then empty.
 	LostWith string `json:"lostWith,omitempty"`
 }
 
@@ -106,7 +106,7 @@ func (api *API) servicePage(_ context.Context, arguments url.Values) (any, error
 		service = strings.Join(parts[:3], "/")
 	}
 	for node := range view.Nodes() {
-		if slices.Contains(node.Lost.Services, service) {
+		if slices.Contains(node.LostServices().Services, service) {
 			return nil, &notFoundError{Kind: "name", Asked: asked, LostWith: node.ID}
 		}
 	}

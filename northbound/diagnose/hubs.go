@@ -166,8 +166,8 @@ func (c *checker) serviceLostWithGroup(group string, neighbours []string) string
 	}
 	for id := range c.view.Members(group) {
 		node, _ := c.cachedNode(id)
-		if len(node.Lost.Services) > 0 {
-			return node.Lost.Services[0]
+		if lost := node.LostServices().Services; len(lost) > 0 {
+			return lost[0]
 		}
 		for _, service := range node.LastNames.Services {
 			// The state does not list the services that are lost when a drained node departs (protocol

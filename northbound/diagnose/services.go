@@ -24,20 +24,21 @@ const (
 	deadEndRemedy = "if that name is a service, give it a rule with prefer: nearest, and an instance in each group that joins segments"
 )
 
-// checkLostServices finds the services whose last instance has departed with a node (protocol D8).
-func (c *checker) checkLostServices(node *fsm.Node) (lost Findings) {
-	if node.State != fsm.NodeDeparted || node.Drained() || c.isLeavingGracefully(node) {
+// checkLostServices finds the services whose last instance has ended with a node that is down (protocol D8).
+func (c *checker) checkLostServices(node *fsm.Node) (found Findings) {
+	lost := node.LostServices()
+	if len(lost.Services) == 0 || node.Drained() || c.isLeavingGracefully(node) {
 		return nil
 	}
-	for _, service := range node.Lost.Services {
+	for _, service := range lost.Services {
 		f := newFinding(slimcppb.Reason_REASON_SERVICE_LOST, serviceSubject(service),
-			"%s has had no instance since %s: node %s departed with the last one", service, c.formatTime(node.Lost.At), node.ID)
-		if c.now.Sub(node.Lost.At) > lostServiceRiskPeriod {
+			"%s has had no instance since %s: node %s went down with the last one", service, c.formatTime(lost.At), node.ID)
+		if c.now.Sub(lost.At) > lostServiceRiskPeriod {
 			f.Impact = None
 		}
-		lost.add(f.withGroups(node.Group).withRelated(nodeSubject(node.ID)))
+		found.add(f.withGroups(node.Group).withRelated(nodeSubject(node.ID)))
 	}
-	return lost
+	return found
 }
 
 // checkMultiGroupServices follows the first message of a session to each service that has instances in

@@ -144,7 +144,7 @@ const name = {
 function missing(view, subject, { kind, asked, nearest, lostWith }) {
   if (lostWith || doubt()) {
     return html("div", { class: "card empty" }, html("h2", {}, lostWith ? "Nobody serves this name" : `The ${kind} is not known`),
-      html("p", {}, lostWith ? ["It was lost with the node ", nodeLink(lostWith), ", which has departed. ", helpLink("#a-service-is-lost")] : unlessDoubted("")));
+      html("p", {}, lostWith ? ["It was lost with the node ", nodeLink(lostWith), ", which is down. ", helpLink("#a-service-is-lost")] : unlessDoubted("")));
   }
   const corrected = Object.fromEntries(Object.entries(subject).map(([key, value]) => [key, value === asked ? nearest : value]));
   return html("div", { class: "card empty" },

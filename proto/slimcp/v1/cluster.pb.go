@@ -72,7 +72,7 @@ const (
 	Reason_REASON_NODE_HELD_BACK          Reason = 61 // a node waits for a limit, or until its credentials can be verified
 	Reason_REASON_CREDENTIALS_OUTDATED    Reason = 62 // a connected node could not register again
 	Reason_REASON_OLD_SECRET              Reason = 63 // a node uses a secret that is about to expire
-	Reason_REASON_SERVICE_LOST            Reason = 64 // the last instance of a service has departed with its node
+	Reason_REASON_SERVICE_LOST            Reason = 64 // the last instance of a service has ended with its node
 	Reason_REASON_PEER_MISSING            Reason = 65 // a ping has found that two nodes of a group are not connected
 	Reason_REASON_HOSTS_OVERLAP           Reason = 66 // two neighbours of a site have equal or nested hosts, so one could pose as the other
 	Reason_REASON_CALLER_CERTIFICATE      Reason = 67 // the certificate of who asks, or the CA that it trusts, expires soon; the command adds this itself

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -100,6 +101,7 @@ func TestLostServiceOutlastsAShortRunOfItsNode(t *testing.T) {
 		crash    = func(h *history) { h.lose(h.commandSession("a/n")) }
 		depart   = func(h *history) { h.must(departCommand("a/n", h.node("a/n").LastSession.Name)) }
 		wait     = func(h *history) { h.clock = h.clock.Add(returnPeriod) }
+		work     = func(h *history) { h.clock = h.clock.Add(100 * time.Second) }
 		drain    = func(h *history) { h.must(drainCommand("a/n", true)) }
 		audit    = func(h *history) { h.audit("a/n", &slimcppb.Audit{Absent: []*slimcppb.Name{x1.Proto()}}) }
 		announce = func(h *history) { h.announce(h.commandSession("a/n"), x2) }
@@ -120,6 +122,9 @@ func TestLostServiceOutlastsAShortRunOfItsNode(t *testing.T) {
 		"it departs after a restart":       {steps{crash, start, audit, crash, wait, depart}, true},
 		"it is down for long":              {steps{crash, depart, wait, start, crash, wait, start, crash}, true},
 		"a session overtakes another":      {steps{crash, depart, start, overtake, crash}, true},
+		"it has run for 100 s":             {steps{crash, depart, start, work, crash}, true},
+		"it departs after a long run":      {steps{wait, crash, depart}, true},
+		"it is restored as departed":       {steps{crash, depart, restore}, true},
 		"it is connected":                  {steps{crash, depart, start}, false},
 		"it has run for long":              {steps{crash, depart, start, wait, crash}, false},
 		"it has run for long, and departs": {steps{crash, depart, start, wait, crash, depart}, false},
@@ -138,8 +143,8 @@ func TestLostServiceOutlastsAShortRunOfItsNode(t *testing.T) {
 			h.announce(h.register("a", "n"), x1)
 			for _, step := range c.steps {
 				step(h)
+				h.check() // A reopened store has new indexes.
 				h.reopen()
-				h.check()
 			}
 			if lost := h.node("a/n").LostServices().Services; !slices.Equal(lost, map[bool][]string{true: {"org/ns/x"}}[c.lost]) {
 				t.Errorf("%q are lost", lost)
@@ -174,5 +179,50 @@ func TestRestartEndsEveryLossUnderAnOlderSchema(t *testing.T) {
 	h.audit("a/n", &slimcppb.Audit{Absent: []*slimcppb.Name{y.Proto()}})
 	if h.check(); len(h.node("a/n").Lost.Services) > 0 {
 		t.Errorf("%v are lost", h.node("a/n").Lost)
+	}
+}
+
+func TestAuditsAfterARestartAddToTheLostServicesUpToTheLimit(t *testing.T) {
+	h := newHistory(t)
+	own := h.register("a", "n")
+	names, last := manyNames(0, maxLostServices+1), appName("last", 1)
+	h.announce(own, append(names, last)...)
+	h.lose(own)
+	own = h.register("a", "n")
+	for _, name := range names {
+		h.audit("a/n", &slimcppb.Audit{Absent: []*slimcppb.Name{name.Proto()}})
+	}
+	equal(t, "indexed services", h.view().lost.len(), maxLostServices)
+	h.depart("a/n", own)
+	h.check()
+	equal(t, "lost services", len(h.node("a/n").LostServices().Services), maxLostServices)
+}
+
+func TestLateAuditFindsNoLostService(t *testing.T) {
+	h := newHistory(t)
+	own, x := h.register("a", "n"), appName("x", 1)
+	h.announce(own, x)
+	h.lose(own)
+	h.register("a", "n")
+	h.clock = h.clock.Add(returnPeriod)
+	h.audit("a/n", &slimcppb.Audit{Absent: []*slimcppb.Name{x.Proto()}})
+	equal(t, "lost services", len(h.node("a/n").Lost.Services), 0)
+}
+
+func TestOnlySomeNodesAreValidWithLostServices(t *testing.T) {
+	for _, c := range []struct {
+		schema uint32
+		state  NodeState
+		valid  bool
+	}{
+		{crashLoopSchema, NodePresent, true},
+		{crashLoopSchema, NodeLeaving, false},
+		{crashLoopSchema - 1, NodePresent, false},
+	} {
+		v := &validator{tables: &newHistoryOf(t, c.schema).view().tables}
+		v.validateLostServices(&Node{ID: "a/n", State: c.state, Lost: LostServices{Services: []string{"org/ns/x"}}})
+		if valid := len(v.problems) == 0; valid != c.valid {
+			t.Errorf("schema %d, state %d: the problems are %v", c.schema, c.state, v.problems)
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/northbound"
 	"github.com/slim-cp/slim-cp/northbound/console"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -87,6 +88,28 @@ func TestUnknownThingsGetTheNearestMatch(t *testing.T) {
 				t.Errorf("%s: %s, want %s", path, got, want)
 			}
 		}
+	})
+}
+
+func TestNameIsLostWithANodeOnlyWhileThatIsDown(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		name, node := world.Name("billing"), w.Join("berlin", "gateway")
+		expectLostWith := func(want string) {
+			t.Helper()
+			if got := get[struct{ LostWith string }](t, w, "/name?name=org/ns/billing").LostWith; got != want {
+				t.Errorf("the name is lost with %q, want %q", got, want)
+			}
+		}
+		node.Announce(name)
+		w.Converge()
+		node.Kill()
+		node.Withdraw(name)
+		w.Start(node)
+		bubble.Pass(20 * time.Second)
+		expectLostWith("")
+		node.Kill()
+		bubble.Pass(time.Second)
+		expectLostWith("berlin/gateway")
 	})
 }
 

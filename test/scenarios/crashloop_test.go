@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
@@ -64,4 +65,37 @@ func TestHubInACrashLoopIsSpareOnlyIfItHadNoService(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCrashLoopShowsNoLostServiceOfANodeThatRunsOrIsDrained(t *testing.T) {
+	withPods(t, world.Options{}, func(t *testing.T, s *sites) {
+		expectNoLoss := func(when string) {
+			if reasons := s.reasons(); slices.Contains(reasons, serviceLost) {
+				t.Errorf("%s the findings are %v", when, reasons)
+			}
+		}
+		node := s.Network.Node("a/p1")
+		crashLoop(s.World, node, time.Minute, func() {})
+		s.drain(node.ID())
+		expectNoLoss("after a drain")
+		s.Apply(&slimcppb.Command{Payload: &slimcppb.Command_DrainNode{DrainNode: &slimcppb.DrainNode{NodeId: node.ID()}}})
+		s.Start(node)
+		bubble.Pass(20 * time.Second)
+		expectNoLoss("while the node runs")
+	})
+}
+
+func TestHubIsSpareAgainWhenItsCrashLoopHasEnded(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.b.Announce(world.Name(f.b.ID()))
+		f.Settle()
+		crashLoop(f.World, f.b, time.Minute, func() {})
+		f.Start(f.b)
+		bubble.Pass(10 * time.Minute)
+		f.b.Kill()
+		bubble.Pass(5 * time.Second)
+		if status := (&model{t: t, w: f.World}).findings(); status.WithImpact().Any() {
+			t.Errorf("status has %v", status)
+		}
+	})
 }

@@ -95,7 +95,10 @@ func TestGenerateSaysHowPodsGetTheirFiles(t *testing.T) {
 			"--image slim-cp:1 --via 127.0.0.1:50052 --dir sites/hub --external-endpoint slim-links.slim-hub.svc:443",
 		}},
 		{"--replicas 5", []string{"Added slim-control-3, slim-control-4 to", "--expect-replicas 5"}},
-		{"--replicas 3", []string{"cluster remove slim-control-4\n", "cluster remove slim-control-3\n\nCHART", "delete pvc data-slim-control-3"}},
+		{"--replicas 3", []string{
+			"cluster remove slim-control-4\n", "cluster remove slim-control-3\n\nCHART", "delete pvc data-slim-control-3",
+			"cluster status --wait --expect-replicas 3", // The port-forward has only just started.
+		}},
 		{"--reader bob", []string{"- reader: bob", "Give bob the folder"}},
 		{"--address cp.example.org --hubs hub,hub-b", []string{"--dir sites/hub-b --external-endpoint HOST:443"}},
 	} {

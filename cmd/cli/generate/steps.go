@@ -116,7 +116,8 @@ func administratorSteps(result clusterfiles.Result) (steps []nextStep) {
 		folder := clusterfiles.OperatorFolder(name)
 		if stepsUseContextOf(result, name) && (len(steps) == 0 || result.Changed(folder)) {
 			commands := []string{"export " + contextVariables(name), replicaCheck(result)}
-			if len(result.Retired) > 0 { // A replica that is dropped may be dead, so the check follows its removal.
+			// A machine's replica that is dropped may be dead, so the check follows its removal. That of a pod is gone by now.
+			if len(result.Retired) > 0 && result.Kubernetes == nil {
 				commands[1] = "slim-cp cluster status"
 			}
 			steps = append(steps, nextStep{"Connect as " + name + ", who needs only the folder " + folder, commands})

@@ -79,6 +79,18 @@ var nodeSituations = []Situation{{
 	Node: "a/2", Explain: theLink, Verdict: works,
 	change: func(f *fleet) { f.register("a/2"); f.lose("a/2") },
 }, {
+	Name: "the node of the only instance has just stopped", Reason: slimcppb.Reason_REASON_NODE_DISCONNECTED, Subject: "a/2", Colours: "a?",
+	Node: "a/2", Explain: "route org/ns/only b", Verdict: isUnverified,
+	change: func(f *fleet) { f.register("a/2"); f.announce("a/2", "only"); f.confirmAll(); f.lose("a/2") },
+}, {
+	Name: "the node of one instance has just stopped", Reason: slimcppb.Reason_REASON_NODE_DISCONNECTED, Subject: "a/2", Colours: "a?",
+	Node: "a/2", Explain: toApp, Verdict: works,
+	change: func(f *fleet) { f.register("a/2"); f.announce("a/2", "app"); f.confirmAll(); f.lose("a/2") },
+}, {
+	Name: "the node of the only instance is cut off", Reason: slimcppb.Reason_REASON_NODE_DISCONNECTED, Subject: "a/2", Colours: "a?",
+	Node: "a/2", Explain: "route org/ns/only b", Verdict: isUnverified,
+	change: func(f *fleet) { f.register("a/2"); f.announce("a/2", "only"); f.confirmAll(); f.cutOff("a/2") },
+}, {
 	Name: "a node stays cut off", Reason: slimcppb.Reason_REASON_NODE_DISCONNECTED, Subject: "b/2", Impact: diagnose.Unknown, Colours: "b?",
 	Node: "b/2", Explain: "route org/ns/app b/2", Verdict: isUnverified,
 	change: func(f *fleet) { f.register("b/2"); f.cutOff("b/2"); f.pass(time.Minute) },

@@ -83,7 +83,8 @@ func (t *tracer) resolveCallers(groupOrNode string) (group string, nodes []strin
 func (t *tracer) explainNames(wanted NamePattern, group string) {
 	t.explainRule(wanted)
 	var withheld Findings
-	routed, omitted, failuresBefore := 0, 0, t.failureCount
+	var routed []*fsm.NameRecord
+	omitted, failuresBefore := 0, t.failureCount
 	for record := range t.view.Instances(wanted.Name) {
 		if !wanted.matches(record.Name) {
 			continue
@@ -96,23 +97,26 @@ func (t *tracer) explainNames(wanted NamePattern, group string) {
 			withheld.add(reporter.explainMissingRoute(record, group))
 			continue
 		}
-		routed++
-		if routed <= maxInstances || t.failureCount == failuresBefore && !t.wouldArrive(record, group) {
+		routed = append(routed, record)
+		if len(routed) <= maxInstances || t.failureCount == failuresBefore && !t.wouldArrive(record, group) {
 			t.explainName(record, group)
 		} else {
 			omitted++
 		}
 	}
-	if routed == 0 && len(withheld) > 0 {
+	if len(routed) == 0 && len(withheld) > 0 {
 		t.reportMissingRoutes(withheld)
 	}
 	if wanted.AnyInstance {
 		t.explainService(wanted, group)
 	}
+	if t.failureCount == failuresBefore {
+		t.addRiskFinding(t.checkEndedInstances(routed))
+	}
 	if omitted > 0 {
 		t.addLine("more instances that are announced: %d; name one to have it explained", omitted)
 	}
-	if routed+len(withheld) == 0 {
+	if len(routed)+len(withheld) == 0 {
 		t.explainUnannounced(wanted)
 	}
 }

@@ -204,8 +204,8 @@ func (t *tracer) explainService(wanted NamePattern, group string) {
 
 // checkDisconnectedInstance returns a finding if a group's sessions go to an instance on a disconnected
 // node. If that instance has ended, nobody learns of it, and the other instances get none of these
-// sessions. A service with a single instance gets the finding only if the node has a sidecar, since the
-// node can then stay cut off for a day.
+// sessions. If all instances are in one group, that holds only for a node with a sidecar, which can stay
+// cut off for a day.
 func (t *tracer) checkDisconnectedInstance(w *serviceWalk, group string) *Finding {
 	for _, server := range w.servingGroups(group) {
 		for _, record := range w.instancesByGroup[server] {
@@ -215,13 +215,36 @@ func (t *tracer) checkDisconnectedInstance(w *serviceWalk, group string) *Findin
 					continue
 				}
 				if len(w.oneNamePerClass) > 1 || node.HasSidecar() {
-					return unknownStateFinding(node, "nothing shows whether its instance still runs").
-						withDetail("if it does not, the sessions that come there are lost")
+					return unknownInstanceFinding(node)
 				}
 			}
 		}
 	}
 	return nil
+}
+
+// checkEndedInstances returns a finding if each node that announces one of the instances was seen to end.
+// Such a node keeps its names until it departs.
+func (t *tracer) checkEndedInstances(instances []*fsm.NameRecord) *Finding {
+	var first *fsm.Node
+	for _, record := range instances {
+		for _, announcer := range record.Announcers {
+			node, ok := t.view.Node(announcer.NodeID)
+			if ok && (node.Connected() || mayStillRun(node)) {
+				return nil
+			}
+			first = cmp.Or(first, node)
+		}
+	}
+	if first == nil {
+		return nil
+	}
+	return unknownInstanceFinding(first)
+}
+
+func unknownInstanceFinding(node *fsm.Node) *Finding {
+	return unknownStateFinding(node, "nothing shows whether its instance still runs").
+		withDetail("if it does not, the sessions that come there are lost")
 }
 
 // explainReplies follows the replies from the instances that serve a group back to a caller in that group.

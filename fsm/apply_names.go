@@ -149,13 +149,16 @@ func (a *applier) applyRouteListAudit(node *Node, audit *slimcppb.Audit) {
 		}
 		a.addAnnouncer(name, node, session.Epoch, true)
 	}
+	var ended []Name
 	for _, message := range audit.GetAbsent() {
 		if record, at, ok := find(message); ok && record.Announcers[at].SaidAt <= audit.GetAsked() {
-			removed := record.Announcers[at]
+			if a.endedWithRestart(node, record.Announcers[at]) && a.isServing(record.Name, record.Announcers[at]) {
+				ended = append(ended, record.Name)
+			}
 			a.removeAnnouncer(record, at)
-			a.noteLossByRestart(record.Name, removed)
 		}
 	}
+	a.addServicesLostInRestart(node.ID, ended)
 	for _, message := range audit.GetKept() {
 		if record, at, ok := find(message); ok && record.Announcers[at].UnverifiedAt > 0 && record.Announcers[at].UnverifiedAt <= audit.GetAsked() {
 			kept := record.Announcers[at]

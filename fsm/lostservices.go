@@ -33,9 +33,9 @@ func (l LostServices) with(service string, now time.Time) LostServices {
 	return LostServices{Services: append(slices.Clip(l.Services), service), At: now}
 }
 
-// LostServices returns the services that are missing because the node is down. It returns none while
-// the node is connected, since its applications may be about to return.
-func (n *Node) LostServices() LostServices {
+// LostWhileDown returns the services that are missing because the node is down. It returns none while
+// the node is connected, since its applications may be about to return, nor after a run of returnPeriod.
+func (n *Node) LostWhileDown() LostServices {
 	if n.Connected() || n.State == NodePresent && !n.isInReturnPeriod(n.LastSession.At) {
 		return LostServices{}
 	}
@@ -53,7 +53,7 @@ func (a *applier) servicesStillLost(node *Node) LostServices {
 	case node.Connected() && node.isInReturnPeriod(a.now()):
 		return node.Lost
 	}
-	return node.LostServices()
+	return node.LostWhileDown()
 }
 
 type lostServiceKey struct{ service, node string }
@@ -86,18 +86,27 @@ func (a *applier) servicesLostWith(node *Node, state NodeState) LostServices {
 	return lost
 }
 
-// noteLossByRestart adds a service to a node's lost services if an audit has just removed its last instance,
-// which the node had announced before its restart. A node that restarts within its grace never departs.
-func (a *applier) noteLossByRestart(name Name, removed Announcer) {
-	old, ok := a.Node(removed.NodeID)
-	if !ok || a.meta.ActiveSchema < crashLoopSchema || old.Drained() || len(old.Lost.Services) == maxLostServices {
+// endedWithRestart reports whether an announcement that an audit does not find is from before the start of its node.
+func (a *applier) endedWithRestart(node *Node, announcer Announcer) bool {
+	session, _ := node.CommandSession()
+	hasRestarted := !session.Continued && !session.Resumed && node.isInReturnPeriod(a.now())
+	return hasRestarted && announcer.Epoch < session.Epoch
+}
+
+// addServicesLostInRestart adds to a node's lost services those that have no instance left after the
+// instances in ended were removed. A node that restarts within its grace never departs.
+func (a *applier) addServicesLostInRestart(nodeID string, ended []Name) {
+	old, ok := a.Node(nodeID)
+	if !ok || a.meta.ActiveSchema < crashLoopSchema || old.Drained() {
 		return
 	}
-	session, _ := old.CommandSession()
-	endedWithRestart := removed.Epoch < session.Epoch && old.isInReturnPeriod(a.now())
-	if endedWithRestart && a.isServing(name, removed) && !a.servedByOtherNode("", name) {
-		node := *old
-		node.Lost = old.Lost.with(ServiceOf(name), a.now())
+	node := *old
+	for _, name := range ended {
+		if !a.servedByOtherNode(noNode, name) {
+			node.Lost = node.Lost.with(ServiceOf(name), a.now())
+		}
+	}
+	if len(node.Lost.Services) > len(old.Lost.Services) {
 		a.setNode(&node)
 	}
 }
@@ -109,6 +118,9 @@ func (t *tables) isServing(name Name, announcer Announcer) bool {
 	refusal, _ := t.RefusalOf(name, announcer)
 	return announcer.Group != "" && announcer.UnverifiedAt == 0 && !refusal.Enforced
 }
+
+// noNode is the id of no node, so that servedByOtherNode leaves none out.
+const noNode = ""
 
 // servedByOtherNode reports whether a node other than nodeID announces an instance of a service. It
 // stops at the first such node.

@@ -107,6 +107,8 @@ func TestLostServiceOutlastsAShortRunOfItsNode(t *testing.T) {
 		announce = func(h *history) { h.announce(h.commandSession("a/n"), x2) }
 		withdraw = func(h *history) { h.withdraw(h.commandSession("a/n"), x2) }
 		doubt    = func(h *history) { h.announce(h.commandSession("a/n"), x1); h.withdraw(h.commandSession("a/n"), x1) }
+		auditTwo = func(h *history) { h.audit("a/n", &slimcppb.Audit{Absent: []*slimcppb.Name{x1.Proto(), x2.Proto()}}) }
+		resume   = func(h *history) { h.registerWithSidecar("a", "n", true) }
 		other    = func(h *history) { h.announce(h.register("b", "n"), x2) }
 		restore  = func(h *history) { h.restore(snapshotBytes(t, h.store)) }
 		// The replica of the node's session has died, so the next session opens before that one ends.
@@ -125,6 +127,9 @@ func TestLostServiceOutlastsAShortRunOfItsNode(t *testing.T) {
 		"it has run for 100 s":             {steps{crash, depart, start, work, crash}, true},
 		"it departs after a long run":      {steps{wait, crash, depart}, true},
 		"it is restored as departed":       {steps{crash, depart, restore}, true},
+		"it had two instances":             {steps{announce, crash, start, auditTwo, crash}, true},
+		"one of two was withdrawn":         {steps{announce, announce, withdraw, crash, start, auditTwo, crash}, true},
+		"its sidecar continues":            {steps{crash, resume, audit, crash}, false},
 		"it is connected":                  {steps{crash, depart, start}, false},
 		"it has run for long":              {steps{crash, depart, start, wait, crash}, false},
 		"it has run for long, and departs": {steps{crash, depart, start, wait, crash, depart}, false},
@@ -146,7 +151,7 @@ func TestLostServiceOutlastsAShortRunOfItsNode(t *testing.T) {
 				h.check() // A reopened store has new indexes.
 				h.reopen()
 			}
-			if lost := h.node("a/n").LostServices().Services; !slices.Equal(lost, map[bool][]string{true: {"org/ns/x"}}[c.lost]) {
+			if lost := h.node("a/n").LostWhileDown().Services; !slices.Equal(lost, map[bool][]string{true: {"org/ns/x"}}[c.lost]) {
 				t.Errorf("%q are lost", lost)
 			}
 		})
@@ -161,7 +166,7 @@ func TestCrashLoopKeepsTheTimeOfALoss(t *testing.T) {
 	h.depart("a/n", own)
 	first := h.clock
 	h.depart("a/n", h.register("a", "n"))
-	if at := h.node("a/n").LostServices().At; !at.Equal(first) {
+	if at := h.node("a/n").LostWhileDown().At; !at.Equal(first) {
 		t.Errorf("the service was lost at %v, want %v", at, first)
 	}
 }
@@ -195,7 +200,7 @@ func TestAuditsAfterARestartAddToTheLostServicesUpToTheLimit(t *testing.T) {
 	equal(t, "indexed services", h.view().lost.len(), maxLostServices)
 	h.depart("a/n", own)
 	h.check()
-	equal(t, "lost services", len(h.node("a/n").LostServices().Services), maxLostServices)
+	equal(t, "lost services", len(h.node("a/n").LostWhileDown().Services), maxLostServices)
 }
 
 func TestLateAuditFindsNoLostService(t *testing.T) {

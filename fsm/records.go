@@ -168,7 +168,7 @@ type Node struct {
 	// LastNames are what the node announced when it departed. They are empty while it is present.
 	LastNames LastNames
 	// Lost are the services that lost their last instance when the node departed or restarted. Readers
-	// call LostServices, which leaves them out when they no longer count.
+	// call LostWhileDown, which leaves them out when they no longer count.
 	Lost LostServices
 }
 

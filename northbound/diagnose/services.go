@@ -25,9 +25,10 @@ const (
 )
 
 // checkLostServices finds the services whose last instance has ended with a node that is down (protocol D8).
+// The applications of a node that is only cut off may have returned, and that node has a finding of its own.
 func (c *checker) checkLostServices(node *fsm.Node) (found Findings) {
-	lost := node.LostServices()
-	if len(lost.Services) == 0 || node.Drained() || c.isLeavingGracefully(node) {
+	lost := node.LostWhileDown()
+	if len(lost.Services) == 0 || node.Drained() || IsOnlyCutOff(node) || c.isLeavingGracefully(node) {
 		return nil
 	}
 	for _, service := range lost.Services {

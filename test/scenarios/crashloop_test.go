@@ -99,3 +99,17 @@ func TestHubIsSpareAgainWhenItsCrashLoopHasEnded(t *testing.T) {
 		}
 	})
 }
+
+// The applications of such a node may have returned, and its operator must restart nothing.
+func TestNodeThatIsCutOffAfterARestartHasLostNoService(t *testing.T) {
+	withPods(t, world.Options{}, func(t *testing.T, s *sites) {
+		node := s.Network.Node("a/p1")
+		crashLoop(s.World, node, time.Minute, func() {})
+		s.Start(node)
+		bubble.Pass(20 * time.Second)
+		s.Isolate(node, true)
+		if bubble.Pass(time.Minute); slices.Contains(s.reasons(), serviceLost) {
+			t.Errorf("the findings are %v", s.reasons())
+		}
+	})
+}

@@ -204,8 +204,8 @@ func (t *tracer) explainService(wanted NamePattern, group string) {
 
 // checkDisconnectedInstance returns a finding if a group's sessions go to an instance on a disconnected
 // node. If that instance has ended, nobody learns of it, and the other instances get none of these
-// sessions. If all instances are in one group, that holds only for a node with a sidecar, which can stay
-// cut off for a day.
+// sessions. A service with a single instance gets the finding only if the node has a sidecar, since the
+// node can then stay cut off for a day.
 func (t *tracer) checkDisconnectedInstance(w *serviceWalk, group string) *Finding {
 	for _, server := range w.servingGroups(group) {
 		for _, record := range w.instancesByGroup[server] {

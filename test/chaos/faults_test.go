@@ -225,7 +225,8 @@ func (c *chaos) replace(victims []*member) func() {
 	return func() { c.takePlace(gone) }
 }
 
-// loseDisk has a replica come back under its name with an empty disk. Nobody removes the member that it was.
+// loseDisk has a replica come back under its name with an empty disk. Nobody removes the member that it was,
+// unless the cluster has that member at another address.
 func (c *chaos) loseDisk(victims []*member) func() {
 	c.kill(victims)
 	seat := slices.Index(c.members, victims[0])
@@ -234,10 +235,22 @@ func (c *chaos) loseDisk(victims []*member) func() {
 		c.eventually(time.Minute, "the member with the lost disk is replaced", func() error {
 			status, err := c.members[seat].status()
 			if err == nil && len(status.GetReplicas()) != size {
+				c.removeMovedPredecessor(c.members[seat], status)
 				err = fmt.Errorf("%d members", len(status.GetReplicas()))
 			}
 			return err
 		})
+	}
+}
+
+// removeMovedPredecessor removes the member that m was, if that had moved and lost its disk before the cluster
+// learnt of the move. A replica replaces only a member with its name and its address (docs/replace.md).
+func (c *chaos) removeMovedPredecessor(m *member, status *slimcppb.ClusterStatusResponse) {
+	for _, replica := range status.GetReplicas() {
+		isPredecessor := replica.GetName() == m.name && replica.GetReplicaId() != status.GetReplicaId()
+		if isPredecessor && replica.GetAddress() != m.Member.Advertise {
+			m.Operate(c.t, "cluster", "remove", replica.GetReplicaId(), "--timeout", "10s") // The caller tries again.
+		}
 	}
 }
 

@@ -135,6 +135,11 @@ func (g guided) rollHubs() {
 
 // rollSites logs what each change costs. Each must leave nothing behind.
 func (g guided) rollSites() {
+	// Whether a new pod would dial the closed port of the paired one depends on their names, so look at the cause.
+	const offered = "kubectl -n slim-hub-a get endpointslices --selector kubernetes.io/service-name=slim -o jsonpath={..port}"
+	if ports := g.run(offered); ports != "" {
+		g.t.Errorf("a paired hub is offered as a peer at port %s", ports)
+	}
 	for _, change := range []struct {
 		name, commands string
 		nodes          int

@@ -42,6 +42,17 @@ labels: {{ include "slim-site.selector" $root | fromJson | merge $labels | toJso
 {{ if and .Values.pairedHub (include "slim-site.hasPolicy" .) (not (.Values.networkPolicy).applications) }}true{{ end }}
 {{- end }}
 
+{{/*
+The target of the Service by which nodes find their peers. For a hub it is the port's name, which a closed pod
+lacks: a node that dialled such a pod would wait for it for ever, and find no other peer. The pods of upstream's
+chart lack that name too, so the target is the number while a release adopts them.
+*/}}
+{{- define "slim-site.targetPort" -}}
+{{- $live := lookup "apps/v1" "Deployment" .Release.Namespace (include "slim-site.name" .) | default dict }}
+{{- $adopts := and $live (not (dig "metadata" "annotations" "slim-cp/group" "" $live)) }}
+{{- if and .Values.links.externalEndpoint (not $adopts) }}applications{{ else }}{{ include "slim-site.port" .Values.node.listen }}{{ end }}
+{{- end }}
+
 {{/* The tolerations, as JSON. The only pod of a site must not wait five minutes for a machine that has failed. */}}
 {{- define "slim-site.tolerations" -}}
 {{- $all := .Values.tolerations | default list }}

@@ -112,8 +112,8 @@ spec:
             {{- with .Values.node.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          ports: [{name: applications, containerPort: {{ $port }}}]
           {{- if not (include "slim-site.isClosed" .) }}
+          ports: [{name: applications, containerPort: {{ $port }}}]
           readinessProbe: {tcpSocket: {port: {{ $port }}}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 30}
           {{- end }}
           # It restarts the node after its sidecar. The peers have dropped the pod by then, and take back only a new node.

@@ -6,7 +6,7 @@ metadata: {{- include "slim-site.metadata" (list . "") | nindent 2 }}
 spec:
   type: ClusterIP
   selector: {{ include "slim-site.selector" . }}
-  ports: [{name: applications, port: {{ $port }}, targetPort: {{ $port }}}]
+  ports: [{name: applications, port: {{ $port }}, targetPort: {{ include "slim-site.targetPort" . }}}]
 {{- $links := .Values.links }}
 {{- if $links.externalEndpoint }}
 ---

@@ -45,12 +45,23 @@ labels: {{ include "slim-site.selector" $root | fromJson | merge $labels | toJso
 {{/*
 The target of the Service by which nodes find their peers. For a hub it is the port's name, which a closed pod
 lacks: a node that dialled such a pod would wait for it for ever, and find no other peer. The pods of upstream's
-chart lack that name too, so the target is the number while a release adopts them.
+chart have the port under another name, so the target is the number while a release that adopts them has one.
 */}}
 {{- define "slim-site.targetPort" -}}
-{{- $live := lookup "apps/v1" "Deployment" .Release.Namespace (include "slim-site.name" .) | default dict }}
-{{- $adopts := and $live (not (dig "metadata" "annotations" "slim-cp/group" "" $live)) }}
-{{- if and .Values.links.externalEndpoint (not $adopts) }}applications{{ else }}{{ include "slim-site.port" .Values.node.listen }}{{ end }}
+{{- $port := include "slim-site.port" .Values.node.listen }}
+{{- $target := ternary $port "applications" (empty .Values.links.externalEndpoint) }}
+{{- if .Values.links.externalEndpoint }}
+{{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
+{{- if eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" .) $.Release.Name }}
+{{- range .spec.containers }}
+{{- range .ports }}
+{{- if and (eq (toString .containerPort) $port) (ne (.name | default "") "applications") }}{{ $target = $port }}{{ end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end -}}
+{{ $target }}
 {{- end }}
 
 {{/* The tolerations, as JSON. The only pod of a site must not wait five minutes for a machine that has failed. */}}

@@ -93,7 +93,7 @@ func TestUnknownThingsGetTheNearestMatch(t *testing.T) {
 
 func TestNameIsLostWithANodeOnlyWhileThatIsDown(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
-		name, node := world.Name("billing"), w.Join("berlin", "gateway")
+		name, node := world.Name("billing"), w.Join("berlin", "gateway", world.WithSidecar)
 		expectLostWith := func(want string) {
 			t.Helper()
 			if got := get[struct{ LostWith string }](t, w, "/name?name=org/ns/billing").LostWith; got != want {
@@ -110,6 +110,11 @@ func TestNameIsLostWithANodeOnlyWhileThatIsDown(t *testing.T) {
 		node.Kill()
 		bubble.Pass(time.Second)
 		expectLostWith("berlin/gateway")
+		w.Start(node)
+		bubble.Pass(20 * time.Second)
+		w.Isolate(node, true)
+		bubble.Pass(time.Minute)
+		expectLostWith("") // Its application may have returned.
 	})
 }
 

@@ -106,7 +106,7 @@ func (api *API) servicePage(_ context.Context, arguments url.Values) (any, error
 		service = strings.Join(parts[:3], "/")
 	}
 	for node := range view.Nodes() {
-		if slices.Contains(node.LostWhileDown().Services, service) {
+		if slices.Contains(node.LostWhileDown().Services, service) && !diagnose.IsOnlyCutOff(node) {
 			return nil, &notFoundError{Kind: "name", Asked: asked, LostWith: node.ID}
 		}
 	}

@@ -43,9 +43,9 @@ labels: {{ include "slim-site.selector" $root | fromJson | merge $labels | toJso
 {{- end }}
 
 {{/*
-The target of the Service by which nodes find their peers. For a hub it is the port's name, which a closed pod
-lacks: a node that dialled such a pod would wait for it for ever, and find no other peer. The pods of upstream's
-chart have the port under another name, so the target is the number while a release that adopts them has one.
+The targetPort of the Service by which nodes find their peers. For a hub it is the port's name. A paired hub's pod
+that listens only on loopback declares no such port, so other nodes skip it: they would dial it for ever, and find
+no other peer. Upstream's chart names the port otherwise, so the target is the number while one of its pods is left.
 */}}
 {{- define "slim-site.targetPort" -}}
 {{- $port := include "slim-site.port" .Values.node.listen }}

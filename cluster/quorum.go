@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/health"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
@@ -171,7 +172,7 @@ func (q *quorumWatch) pollVoters(ctx context.Context) *QuorumLostError {
 	defer cancel()
 	lost := &QuorumLostError{Voters: len(voters)}
 	for _, status := range q.poller.poll(ctx, voters) {
-		if !status.Runs() {
+		if status.Contact == health.Silent {
 			lost.Missing = append(lost.Missing, status.ReplicaID)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/health"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -99,7 +100,7 @@ func (m *membership) memberToRepair(ctx context.Context, request *slimcppb.Confi
 		}
 	}
 	switch status := m.poller.poll(ctx, []Member{old})[0]; {
-	case status.Answers() && status.BootID != caller.GetBootId():
+	case status.Contact == health.Answers && status.BootID != caller.GetBootId():
 		return old, refusef("%s runs in another process, so this is a copy", old.ReplicaID)
 	case status.Healthy:
 		return old, fmt.Errorf("%s is healthy%.0w", old.ReplicaID, errNotYet)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/health"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -13,12 +14,12 @@ func TestOnlyDialsBetweenVotersDelayAReplacement(t *testing.T) {
 		other MemberStatus
 		want  bool
 	}{
-		"a voter reaches it":                 {true, MemberStatus{Member: Member{Voter: true}, BootID: "1"}, false},
-		"that voter's dials fail":            {true, MemberStatus{Member: Member{Voter: true}, BootID: "1", DialFailures: failed}, true},
+		"a voter reaches it":                 {true, MemberStatus{Member: Member{Voter: true}, Contact: health.Answers}, false},
+		"that voter's dials fail":            {true, MemberStatus{Member: Member{Voter: true}, Contact: health.Answers, DialFailures: failed}, true},
 		"that voter does not answer":         {true, MemberStatus{Member: Member{Voter: true}}, true},
-		"a non-voter reports no failure":     {true, MemberStatus{BootID: "1"}, true},
-		"it has no vote, so nobody dials it": {false, MemberStatus{Member: Member{Voter: true}, BootID: "1"}, true},
-		"it has no vote, and answers":        {false, MemberStatus{Member: Member{ReplicaID: "old"}, BootID: "1"}, false},
+		"a non-voter reports no failure":     {true, MemberStatus{Contact: health.Answers}, true},
+		"it has no vote, so nobody dials it": {false, MemberStatus{Member: Member{Voter: true}, Contact: health.Answers}, true},
+		"it has no vote, and answers":        {false, MemberStatus{Member: Member{ReplicaID: "old"}, Contact: health.Answers}, false},
 	} {
 		if got := unreachableByAllVoters(Member{ReplicaID: "old", Voter: c.voter}, []MemberStatus{c.other}); got != c.want {
 			t.Errorf("%s: the member counts as unreached: %t", name, got)

@@ -81,7 +81,7 @@ func (s *Service) ClusterStatus(ctx context.Context, _ *slimcppb.ClusterStatusRe
 func replicaStatus(member cluster.MemberStatus, leaderID string) *slimcppb.ReplicaStatus {
 	shown := &slimcppb.ReplicaStatus{
 		ReplicaId: member.ReplicaID, Name: fsm.ReplicaName(member.ReplicaID), Address: member.Address,
-		Role: raftRoleOf(member, leaderID), Healthy: member.Healthy, Problem: member.Problem,
+		Role: raftRoleOf(member, leaderID), Contact: member.Contact, Healthy: member.Healthy, Problem: member.Problem,
 		AppliedIndex: member.Applied, Lag: member.Lag, Version: member.Version, Schema: member.Schema,
 		Sessions: member.Sessions, Draining: member.Draining, Ready: &member.Ready, Ports: member.Ports, EncryptionKeys: member.EncryptionKeys,
 		Snapshots: member.Snapshots, FirstCertificate: member.FirstCertificate,

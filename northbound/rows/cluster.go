@@ -31,7 +31,7 @@ func correctForUnreachableMembers(answer *slimcppb.ClusterStatusResponse) {
 		switch replica.GetRole() {
 		case slimcppb.ReplicaRole_REPLICA_ROLE_LEADER, slimcppb.ReplicaRole_REPLICA_ROLE_VOTER:
 			voters++
-			if HasAnswered(replica) {
+			if HasAnswered(replica) || replica.GetContact() == slimcppb.Contact_CONTACT_REFUSES {
 				answering++
 			}
 			if replica.GetReason() == slimcppb.Reason_REASON_REPLICA_DISK_FAILED {
@@ -59,8 +59,13 @@ func hasLeader(answer *slimcppb.ClusterStatusResponse) bool {
 	})
 }
 
-// HasAnswered reports whether a member has reported its status. Every report has a nonzero schema.
-func HasAnswered(replica *slimcppb.ReplicaStatus) bool { return replica.GetSchema() != 0 }
+// HasAnswered reports whether a member has reported its status.
+func HasAnswered(replica *slimcppb.ReplicaStatus) bool {
+	if replica.GetContact() == slimcppb.Contact_CONTACT_UNSPECIFIED { // A replica of 0.10.0 sends no contact.
+		return replica.GetSchema() != 0
+	}
+	return replica.GetContact() == slimcppb.Contact_CONTACT_ANSWERS
+}
 
 // Health returns a replica's health as one word.
 func Health(replica *slimcppb.ReplicaStatus) string {

@@ -49,7 +49,7 @@ func NameCuts(members []Status, failingFor func(id string) time.Duration) {
 	var running []*Status
 	for i := range members {
 		member := &members[i]
-		if !member.Answers() {
+		if member.Contact != Answers {
 			witness := findWitness(members, member.ReplicaID, failingFor(member.ReplicaID))
 			if witness == "" {
 				continue
@@ -103,6 +103,6 @@ func (s *Status) CannotDial(id string) bool {
 // IsCutFromAVoter reports whether dials fail, in either direction, between this member and a voter that answers.
 func (s *Status) IsCutFromAVoter(members []Status) bool {
 	return slices.ContainsFunc(members, func(other Status) bool {
-		return other.Voter && other.Answers() && (s.CannotDial(other.ReplicaID) || other.CannotDial(s.ReplicaID))
+		return other.Voter && other.Contact == Answers && (s.CannotDial(other.ReplicaID) || other.CannotDial(s.ReplicaID))
 	})
 }

@@ -13,9 +13,23 @@ type Member struct {
 	Voter     bool
 }
 
+// Contact is what came of asking a member for its status.
+type Contact = slimcppb.Contact
+
+const (
+	// Answers means that the member has described itself.
+	Answers = slimcppb.Contact_CONTACT_ANSWERS
+	// Refuses means that the member runs, but refuses the polling replica's membership key as outdated.
+	Refuses = slimcppb.Contact_CONTACT_REFUSES
+	// Silent means that the member is down, or cannot be reached.
+	Silent = slimcppb.Contact_CONTACT_SILENT
+)
+
 // Status is the status of one member: what the member reports, and how the polling replica evaluates that.
 type Status struct {
 	Member
+	// Contact says whether the member has answered. If not, all that it would report of itself is empty.
+	Contact Contact
 	BootID  string
 	Version string
 	Schema  uint32
@@ -47,10 +61,8 @@ type Status struct {
 	LogDamage string
 	// FreeBytes is the room on the member's disk; nil if not known.
 	FreeBytes *uint64
-	// RefusesObserver is true if the member runs, but takes the polling replica for an outdated one.
-	RefusesObserver bool
-	Sessions        uint64
-	Draining        bool
+	Sessions  uint64
+	Draining  bool
 	// Ports counts the connections of the member's listeners; nil if it reports none.
 	Ports *slimcppb.PortCounters
 	// Demoted is true if an operator has demoted the member, so that autopilot does not promote it.
@@ -88,7 +100,7 @@ type Status struct {
 // FromDescription returns the status of a member that has described itself, without a verdict.
 func FromDescription(member Member, d *slimcppb.ReplicaDescription) Status {
 	status := Status{
-		Member: member, BootID: d.GetBootId(), Version: d.GetVersion(), Schema: d.GetSchema(),
+		Member: member, Contact: Answers, BootID: d.GetBootId(), Version: d.GetVersion(), Schema: d.GetSchema(),
 		Leader:    d.GetReplicaId() != "" && d.GetLeaderId() == d.GetReplicaId(),
 		LastIndex: d.GetLastIndex(), LastTerm: d.GetLastTerm(), Applied: d.GetAppliedIndex(),
 		Generation: d.GetGeneration(), LastContact: -1, LastWrite: -1, DiskProblem: d.GetDiskProblem(), Sessions: d.GetSessions(), Draining: d.GetDraining(),
@@ -111,18 +123,13 @@ func FromDescription(member Member, d *slimcppb.ReplicaDescription) Status {
 	return status
 }
 
-// Unreachable returns the status of a member that has not described itself.
-func Unreachable(member Member, cause string) Status {
+// Unreachable returns the status of a member that has not described itself, since it Refuses or is Silent.
+func Unreachable(member Member, contact Contact, cause string) Status {
 	status := FromDescription(member, &slimcppb.ReplicaDescription{})
+	status.Contact = contact
 	status.Reason, status.Problem = slimcppb.Reason_REASON_REPLICA_UNREACHABLE, "cannot be reached: "+cause
 	return status
 }
-
-// Runs reports whether the member answers, if only with a refusal.
-func (s *Status) Runs() bool { return s.Answers() || s.RefusesObserver }
-
-// Answers reports whether the member has described itself.
-func (s *Status) Answers() bool { return s.BootID != "" }
 
 // CountVoters returns the number of voters among members, and of those that pass a test.
 func CountVoters(members []Status, passes func(Status) bool) (voters, passing int) {

@@ -100,7 +100,7 @@ func (o Observer) logIsStalled(m *Status) bool {
 // FailureTolerance returns how many more voters may fail, and whether the quorum is already lost.
 // leaderID is the leader that this replica knows, or "".
 func FailureTolerance(members []Status, leaderID string) (more int, lost bool) {
-	voters, answering := CountVoters(members, func(m Status) bool { return m.Runs() })
+	voters, answering := CountVoters(members, func(m Status) bool { return m.Contact != Silent })
 	_, good := CountVoters(members, func(m Status) bool { return m.Healthy && m.Ready })
 	needed := voters/2 + 1
 	if slices.ContainsFunc(members, func(m Status) bool { return m.Leader && m.Healthy }) {

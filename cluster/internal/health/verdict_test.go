@@ -20,7 +20,7 @@ func TestVerdictsHaveReasons(t *testing.T) {
 			t.Errorf("%+v, want %v", member, want)
 		}
 	}
-	if got := Unreachable(Member{}, "p"); got.Reason != slimcppb.Reason_REASON_REPLICA_UNREACHABLE || got.Healthy || got.Answers() {
+	if got := Unreachable(Member{}, Silent, "p"); got.Reason != slimcppb.Reason_REASON_REPLICA_UNREACHABLE || got.Healthy || got.Contact != Silent {
 		t.Errorf("%+v", got)
 	}
 }

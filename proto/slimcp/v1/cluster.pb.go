@@ -411,6 +411,60 @@ func (ReplicaRole) EnumDescriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
+// Contact is what came of asking a member for its status.
+type Contact int32
+
+const (
+	Contact_CONTACT_UNSPECIFIED Contact = 0
+	Contact_CONTACT_ANSWERS     Contact = 1 // It has described itself.
+	// It runs, but refuses the membership key of the replica that asks, which is outdated.
+	Contact_CONTACT_REFUSES Contact = 2
+	Contact_CONTACT_SILENT  Contact = 3 // It is down, or cannot be reached.
+)
+
+// Enum value maps for Contact.
+var (
+	Contact_name = map[int32]string{
+		0: "CONTACT_UNSPECIFIED",
+		1: "CONTACT_ANSWERS",
+		2: "CONTACT_REFUSES",
+		3: "CONTACT_SILENT",
+	}
+	Contact_value = map[string]int32{
+		"CONTACT_UNSPECIFIED": 0,
+		"CONTACT_ANSWERS":     1,
+		"CONTACT_REFUSES":     2,
+		"CONTACT_SILENT":      3,
+	}
+)
+
+func (x Contact) Enum() *Contact {
+	p := new(Contact)
+	*p = x
+	return p
+}
+
+func (x Contact) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Contact) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_slimcp_v1_cluster_proto_enumTypes[4].Descriptor()
+}
+
+func (Contact) Type() protoreflect.EnumType {
+	return &file_proto_slimcp_v1_cluster_proto_enumTypes[4]
+}
+
+func (x Contact) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Contact.Descriptor instead.
+func (Contact) EnumDescriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
 type ExplainLinkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	GroupA        string                 `protobuf:"bytes,1,opt,name=group_a,json=groupA,proto3" json:"group_a,omitempty"`
@@ -2106,7 +2160,9 @@ type ReplicaStatus struct {
 	// of an older version.
 	FirstCertificate *CertificateExpiry `protobuf:"bytes,20,opt,name=first_certificate,json=firstCertificate,proto3,oneof" json:"first_certificate,omitempty"`
 	// In one word: healthy, unreachable, stopping or unhealthy.
-	Health        string `protobuf:"bytes,21,opt,name=health,proto3" json:"health,omitempty"`
+	Health string `protobuf:"bytes,21,opt,name=health,proto3" json:"health,omitempty"`
+	// What came of asking the replica for its status. Unspecified if an older version answers.
+	Contact       Contact `protobuf:"varint,22,opt,name=contact,proto3,enum=slimcp.v1.Contact" json:"contact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2286,6 +2342,13 @@ func (x *ReplicaStatus) GetHealth() string {
 		return x.Health
 	}
 	return ""
+}
+
+func (x *ReplicaStatus) GetContact() Contact {
+	if x != nil {
+		return x.Contact
+	}
+	return Contact_CONTACT_UNSPECIFIED
 }
 
 // EncryptionKeyIDs are the ids of encryption keys, the preferred one first. They reveal nothing
@@ -3908,7 +3971,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"quorumLost\x12\x1d\n" +
 	"\awaiting\x18\r \x01(\tH\x00R\awaiting\x88\x01\x01B\n" +
 	"\n" +
-	"\b_waiting\"\xa6\a\n" +
+	"\b_waiting\"\xd4\a\n" +
 	"\rReplicaStatus\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x12\n" +
@@ -3932,7 +3995,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x0fencryption_keys\x18\x12 \x01(\v2\x1b.slimcp.v1.EncryptionKeyIDsH\x04R\x0eencryptionKeys\x88\x01\x01\x12>\n" +
 	"\tsnapshots\x18\x13 \x01(\v2\x1b.slimcp.v1.SnapshotScheduleH\x05R\tsnapshots\x88\x01\x01\x12N\n" +
 	"\x11first_certificate\x18\x14 \x01(\v2\x1c.slimcp.v1.CertificateExpiryH\x06R\x10firstCertificate\x88\x01\x01\x12\x16\n" +
-	"\x06health\x18\x15 \x01(\tR\x06healthB\x12\n" +
+	"\x06health\x18\x15 \x01(\tR\x06health\x12,\n" +
+	"\acontact\x18\x16 \x01(\x0e2\x12.slimcp.v1.ContactR\acontactB\x12\n" +
 	"\x10_last_contact_msB\b\n" +
 	"\x06_readyB\x16\n" +
 	"\x14_certificate_unnamedB\t\n" +
@@ -4108,7 +4172,12 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x12REPLICA_ROLE_VOTER\x10\x02\x12\x1a\n" +
 	"\x16REPLICA_ROLE_NON_VOTER\x10\x03\x12\x18\n" +
 	"\x14REPLICA_ROLE_DEMOTED\x10\x04\x12\x1e\n" +
-	"\x16REPLICA_ROLE_HELD_BACK\x10\x04\x1a\x02\b\x01\x1a\x02\x10\x012\x98\f\n" +
+	"\x16REPLICA_ROLE_HELD_BACK\x10\x04\x1a\x02\b\x01\x1a\x02\x10\x01*`\n" +
+	"\aContact\x12\x17\n" +
+	"\x13CONTACT_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fCONTACT_ANSWERS\x10\x01\x12\x13\n" +
+	"\x0fCONTACT_REFUSES\x10\x02\x12\x12\n" +
+	"\x0eCONTACT_SILENT\x10\x032\x98\f\n" +
 	"\x0eClusterService\x12D\n" +
 	"\vExplainLink\x12\x1d.slimcp.v1.ExplainLinkRequest\x1a\x16.slimcp.v1.Explanation\x12F\n" +
 	"\fExplainRoute\x12\x1e.slimcp.v1.ExplainRouteRequest\x1a\x16.slimcp.v1.Explanation\x12L\n" +
@@ -4142,157 +4211,159 @@ func file_proto_slimcp_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_cluster_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
 var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(Reason)(0),                        // 0: slimcp.v1.Reason
 	(SubjectKind)(0),                   // 1: slimcp.v1.SubjectKind
 	(Impact)(0),                        // 2: slimcp.v1.Impact
 	(ReplicaRole)(0),                   // 3: slimcp.v1.ReplicaRole
-	(*ExplainLinkRequest)(nil),         // 4: slimcp.v1.ExplainLinkRequest
-	(*ExplainRouteRequest)(nil),        // 5: slimcp.v1.ExplainRouteRequest
-	(*Way)(nil),                        // 6: slimcp.v1.Way
-	(*Explanation)(nil),                // 7: slimcp.v1.Explanation
-	(*LinkLosses)(nil),                 // 8: slimcp.v1.LinkLosses
-	(*LinkLoss)(nil),                   // 9: slimcp.v1.LinkLoss
-	(*Cause)(nil),                      // 10: slimcp.v1.Cause
-	(*Finding)(nil),                    // 11: slimcp.v1.Finding
-	(*Subject)(nil),                    // 12: slimcp.v1.Subject
-	(*Summary)(nil),                    // 13: slimcp.v1.Summary
-	(*ConvergenceRequest)(nil),         // 14: slimcp.v1.ConvergenceRequest
-	(*ConvergenceResponse)(nil),        // 15: slimcp.v1.ConvergenceResponse
-	(*ApplyFleetConfigRequest)(nil),    // 16: slimcp.v1.ApplyFleetConfigRequest
-	(*ApplyFleetConfigResponse)(nil),   // 17: slimcp.v1.ApplyFleetConfigResponse
-	(*KeyChange)(nil),                  // 18: slimcp.v1.KeyChange
-	(*GetFleetConfigRequest)(nil),      // 19: slimcp.v1.GetFleetConfigRequest
-	(*GetFleetConfigResponse)(nil),     // 20: slimcp.v1.GetFleetConfigResponse
-	(*PreviewFleetConfigRequest)(nil),  // 21: slimcp.v1.PreviewFleetConfigRequest
-	(*PreviewFleetConfigResponse)(nil), // 22: slimcp.v1.PreviewFleetConfigResponse
-	(*ClusterStatusRequest)(nil),       // 23: slimcp.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),      // 24: slimcp.v1.ClusterStatusResponse
-	(*ReplicaStatus)(nil),              // 25: slimcp.v1.ReplicaStatus
-	(*EncryptionKeyIDs)(nil),           // 26: slimcp.v1.EncryptionKeyIDs
-	(*InitRequest)(nil),                // 27: slimcp.v1.InitRequest
-	(*InitResponse)(nil),               // 28: slimcp.v1.InitResponse
-	(*JoinClusterRequest)(nil),         // 29: slimcp.v1.JoinClusterRequest
-	(*JoinProgress)(nil),               // 30: slimcp.v1.JoinProgress
-	(*LeaveRequest)(nil),               // 31: slimcp.v1.LeaveRequest
-	(*LeaveResponse)(nil),              // 32: slimcp.v1.LeaveResponse
-	(*RemoveReplicaRequest)(nil),       // 33: slimcp.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil),      // 34: slimcp.v1.RemoveReplicaResponse
-	(*AllowReplicaRequest)(nil),        // 35: slimcp.v1.AllowReplicaRequest
-	(*AllowReplicaResponse)(nil),       // 36: slimcp.v1.AllowReplicaResponse
-	(*PromoteReplicaRequest)(nil),      // 37: slimcp.v1.PromoteReplicaRequest
-	(*PromoteReplicaResponse)(nil),     // 38: slimcp.v1.PromoteReplicaResponse
-	(*DemoteReplicaRequest)(nil),       // 39: slimcp.v1.DemoteReplicaRequest
-	(*DemoteReplicaResponse)(nil),      // 40: slimcp.v1.DemoteReplicaResponse
-	(*TransferLeadershipRequest)(nil),  // 41: slimcp.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 42: slimcp.v1.TransferLeadershipResponse
-	(*FinalizeUpgradeRequest)(nil),     // 43: slimcp.v1.FinalizeUpgradeRequest
-	(*FinalizeUpgradeResponse)(nil),    // 44: slimcp.v1.FinalizeUpgradeResponse
-	(*SnapshotInfo)(nil),               // 45: slimcp.v1.SnapshotInfo
-	(*ReplacedState)(nil),              // 46: slimcp.v1.ReplacedState
-	(*SnapshotRecords)(nil),            // 47: slimcp.v1.SnapshotRecords
-	(*SaveSnapshotRequest)(nil),        // 48: slimcp.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),       // 49: slimcp.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),     // 50: slimcp.v1.RestoreSnapshotRequest
-	(*RestoreOptions)(nil),             // 51: slimcp.v1.RestoreOptions
-	(*RestoreSnapshotResponse)(nil),    // 52: slimcp.v1.RestoreSnapshotResponse
-	(*ListChangesRequest)(nil),         // 53: slimcp.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),        // 54: slimcp.v1.ListChangesResponse
-	(*SiblingFaults)(nil),              // 55: slimcp.v1.SiblingFaults
-	(*FleetConfig)(nil),                // 56: slimcp.v1.FleetConfig
-	(*Segment)(nil),                    // 57: slimcp.v1.Segment
-	(*PortCounters)(nil),               // 58: slimcp.v1.PortCounters
-	(*SnapshotSchedule)(nil),           // 59: slimcp.v1.SnapshotSchedule
-	(*CertificateExpiry)(nil),          // 60: slimcp.v1.CertificateExpiry
-	(*ChangeRecord)(nil),               // 61: slimcp.v1.ChangeRecord
+	(Contact)(0),                       // 4: slimcp.v1.Contact
+	(*ExplainLinkRequest)(nil),         // 5: slimcp.v1.ExplainLinkRequest
+	(*ExplainRouteRequest)(nil),        // 6: slimcp.v1.ExplainRouteRequest
+	(*Way)(nil),                        // 7: slimcp.v1.Way
+	(*Explanation)(nil),                // 8: slimcp.v1.Explanation
+	(*LinkLosses)(nil),                 // 9: slimcp.v1.LinkLosses
+	(*LinkLoss)(nil),                   // 10: slimcp.v1.LinkLoss
+	(*Cause)(nil),                      // 11: slimcp.v1.Cause
+	(*Finding)(nil),                    // 12: slimcp.v1.Finding
+	(*Subject)(nil),                    // 13: slimcp.v1.Subject
+	(*Summary)(nil),                    // 14: slimcp.v1.Summary
+	(*ConvergenceRequest)(nil),         // 15: slimcp.v1.ConvergenceRequest
+	(*ConvergenceResponse)(nil),        // 16: slimcp.v1.ConvergenceResponse
+	(*ApplyFleetConfigRequest)(nil),    // 17: slimcp.v1.ApplyFleetConfigRequest
+	(*ApplyFleetConfigResponse)(nil),   // 18: slimcp.v1.ApplyFleetConfigResponse
+	(*KeyChange)(nil),                  // 19: slimcp.v1.KeyChange
+	(*GetFleetConfigRequest)(nil),      // 20: slimcp.v1.GetFleetConfigRequest
+	(*GetFleetConfigResponse)(nil),     // 21: slimcp.v1.GetFleetConfigResponse
+	(*PreviewFleetConfigRequest)(nil),  // 22: slimcp.v1.PreviewFleetConfigRequest
+	(*PreviewFleetConfigResponse)(nil), // 23: slimcp.v1.PreviewFleetConfigResponse
+	(*ClusterStatusRequest)(nil),       // 24: slimcp.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),      // 25: slimcp.v1.ClusterStatusResponse
+	(*ReplicaStatus)(nil),              // 26: slimcp.v1.ReplicaStatus
+	(*EncryptionKeyIDs)(nil),           // 27: slimcp.v1.EncryptionKeyIDs
+	(*InitRequest)(nil),                // 28: slimcp.v1.InitRequest
+	(*InitResponse)(nil),               // 29: slimcp.v1.InitResponse
+	(*JoinClusterRequest)(nil),         // 30: slimcp.v1.JoinClusterRequest
+	(*JoinProgress)(nil),               // 31: slimcp.v1.JoinProgress
+	(*LeaveRequest)(nil),               // 32: slimcp.v1.LeaveRequest
+	(*LeaveResponse)(nil),              // 33: slimcp.v1.LeaveResponse
+	(*RemoveReplicaRequest)(nil),       // 34: slimcp.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil),      // 35: slimcp.v1.RemoveReplicaResponse
+	(*AllowReplicaRequest)(nil),        // 36: slimcp.v1.AllowReplicaRequest
+	(*AllowReplicaResponse)(nil),       // 37: slimcp.v1.AllowReplicaResponse
+	(*PromoteReplicaRequest)(nil),      // 38: slimcp.v1.PromoteReplicaRequest
+	(*PromoteReplicaResponse)(nil),     // 39: slimcp.v1.PromoteReplicaResponse
+	(*DemoteReplicaRequest)(nil),       // 40: slimcp.v1.DemoteReplicaRequest
+	(*DemoteReplicaResponse)(nil),      // 41: slimcp.v1.DemoteReplicaResponse
+	(*TransferLeadershipRequest)(nil),  // 42: slimcp.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 43: slimcp.v1.TransferLeadershipResponse
+	(*FinalizeUpgradeRequest)(nil),     // 44: slimcp.v1.FinalizeUpgradeRequest
+	(*FinalizeUpgradeResponse)(nil),    // 45: slimcp.v1.FinalizeUpgradeResponse
+	(*SnapshotInfo)(nil),               // 46: slimcp.v1.SnapshotInfo
+	(*ReplacedState)(nil),              // 47: slimcp.v1.ReplacedState
+	(*SnapshotRecords)(nil),            // 48: slimcp.v1.SnapshotRecords
+	(*SaveSnapshotRequest)(nil),        // 49: slimcp.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),       // 50: slimcp.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),     // 51: slimcp.v1.RestoreSnapshotRequest
+	(*RestoreOptions)(nil),             // 52: slimcp.v1.RestoreOptions
+	(*RestoreSnapshotResponse)(nil),    // 53: slimcp.v1.RestoreSnapshotResponse
+	(*ListChangesRequest)(nil),         // 54: slimcp.v1.ListChangesRequest
+	(*ListChangesResponse)(nil),        // 55: slimcp.v1.ListChangesResponse
+	(*SiblingFaults)(nil),              // 56: slimcp.v1.SiblingFaults
+	(*FleetConfig)(nil),                // 57: slimcp.v1.FleetConfig
+	(*Segment)(nil),                    // 58: slimcp.v1.Segment
+	(*PortCounters)(nil),               // 59: slimcp.v1.PortCounters
+	(*SnapshotSchedule)(nil),           // 60: slimcp.v1.SnapshotSchedule
+	(*CertificateExpiry)(nil),          // 61: slimcp.v1.CertificateExpiry
+	(*ChangeRecord)(nil),               // 62: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Explanation.reason:type_name -> slimcp.v1.Reason
-	8,  // 1: slimcp.v1.Explanation.losses:type_name -> slimcp.v1.LinkLosses
-	6,  // 2: slimcp.v1.Explanation.way:type_name -> slimcp.v1.Way
-	11, // 3: slimcp.v1.Explanation.findings:type_name -> slimcp.v1.Finding
+	9,  // 1: slimcp.v1.Explanation.losses:type_name -> slimcp.v1.LinkLosses
+	7,  // 2: slimcp.v1.Explanation.way:type_name -> slimcp.v1.Way
+	12, // 3: slimcp.v1.Explanation.findings:type_name -> slimcp.v1.Finding
 	2,  // 4: slimcp.v1.Explanation.impact:type_name -> slimcp.v1.Impact
-	9,  // 5: slimcp.v1.LinkLosses.latest:type_name -> slimcp.v1.LinkLoss
+	10, // 5: slimcp.v1.LinkLosses.latest:type_name -> slimcp.v1.LinkLoss
 	0,  // 6: slimcp.v1.Cause.reason:type_name -> slimcp.v1.Reason
-	11, // 7: slimcp.v1.Cause.findings:type_name -> slimcp.v1.Finding
+	12, // 7: slimcp.v1.Cause.findings:type_name -> slimcp.v1.Finding
 	2,  // 8: slimcp.v1.Cause.impact:type_name -> slimcp.v1.Impact
 	0,  // 9: slimcp.v1.Finding.reason:type_name -> slimcp.v1.Reason
-	12, // 10: slimcp.v1.Finding.subject:type_name -> slimcp.v1.Subject
+	13, // 10: slimcp.v1.Finding.subject:type_name -> slimcp.v1.Subject
 	2,  // 11: slimcp.v1.Finding.impact:type_name -> slimcp.v1.Impact
-	12, // 12: slimcp.v1.Finding.related:type_name -> slimcp.v1.Subject
-	55, // 13: slimcp.v1.Finding.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	13, // 12: slimcp.v1.Finding.related:type_name -> slimcp.v1.Subject
+	56, // 13: slimcp.v1.Finding.sibling_faults:type_name -> slimcp.v1.SiblingFaults
 	1,  // 14: slimcp.v1.Subject.kind:type_name -> slimcp.v1.SubjectKind
-	10, // 15: slimcp.v1.Summary.causes:type_name -> slimcp.v1.Cause
+	11, // 15: slimcp.v1.Summary.causes:type_name -> slimcp.v1.Cause
 	2,  // 16: slimcp.v1.Summary.impact:type_name -> slimcp.v1.Impact
-	10, // 17: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
-	13, // 18: slimcp.v1.ConvergenceResponse.summary:type_name -> slimcp.v1.Summary
-	10, // 19: slimcp.v1.ConvergenceResponse.single_points_of_failure:type_name -> slimcp.v1.Cause
-	10, // 20: slimcp.v1.ConvergenceResponse.failed_replicas:type_name -> slimcp.v1.Cause
-	56, // 21: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	18, // 22: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	56, // 23: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
-	57, // 24: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
-	56, // 25: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	18, // 26: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	25, // 27: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
+	11, // 17: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
+	14, // 18: slimcp.v1.ConvergenceResponse.summary:type_name -> slimcp.v1.Summary
+	11, // 19: slimcp.v1.ConvergenceResponse.single_points_of_failure:type_name -> slimcp.v1.Cause
+	11, // 20: slimcp.v1.ConvergenceResponse.failed_replicas:type_name -> slimcp.v1.Cause
+	57, // 21: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	19, // 22: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	57, // 23: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
+	58, // 24: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
+	57, // 25: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	19, // 26: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	26, // 27: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
 	3,  // 28: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	58, // 29: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	59, // 29: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
 	0,  // 30: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
-	26, // 31: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
-	59, // 32: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
-	60, // 33: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
-	3,  // 34: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	47, // 35: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	46, // 36: slimcp.v1.SnapshotInfo.replaced:type_name -> slimcp.v1.ReplacedState
-	45, // 37: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	51, // 38: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	45, // 39: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	61, // 40: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	4,  // 41: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	5,  // 42: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	14, // 43: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	16, // 44: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	21, // 45: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	19, // 46: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
-	23, // 47: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	27, // 48: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	29, // 49: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	31, // 50: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	33, // 51: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	35, // 52: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	37, // 53: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	39, // 54: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	41, // 55: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	43, // 56: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	53, // 57: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	48, // 58: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	50, // 59: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	7,  // 60: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	7,  // 61: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	15, // 62: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	17, // 63: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	22, // 64: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	20, // 65: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
-	24, // 66: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	28, // 67: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	30, // 68: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	32, // 69: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	34, // 70: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	36, // 71: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	38, // 72: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	40, // 73: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	42, // 74: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	44, // 75: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	54, // 76: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	49, // 77: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	52, // 78: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	60, // [60:79] is the sub-list for method output_type
-	41, // [41:60] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	27, // 31: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
+	60, // 32: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
+	61, // 33: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
+	4,  // 34: slimcp.v1.ReplicaStatus.contact:type_name -> slimcp.v1.Contact
+	3,  // 35: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	48, // 36: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	47, // 37: slimcp.v1.SnapshotInfo.replaced:type_name -> slimcp.v1.ReplacedState
+	46, // 38: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	52, // 39: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	46, // 40: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	62, // 41: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	5,  // 42: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	6,  // 43: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	15, // 44: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	17, // 45: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	22, // 46: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	20, // 47: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	24, // 48: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	28, // 49: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	30, // 50: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	32, // 51: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	34, // 52: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	36, // 53: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	38, // 54: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	40, // 55: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	42, // 56: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	44, // 57: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	54, // 58: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	49, // 59: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	51, // 60: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	8,  // 61: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	8,  // 62: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	16, // 63: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	18, // 64: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	23, // 65: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	21, // 66: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	25, // 67: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	29, // 68: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	31, // 69: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	33, // 70: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	35, // 71: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	37, // 72: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	39, // 73: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	41, // 74: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	43, // 75: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	45, // 76: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	55, // 77: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	50, // 78: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	53, // 79: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	61, // [61:80] is the sub-list for method output_type
+	42, // [42:61] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }
@@ -4323,7 +4394,7 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_cluster_proto_rawDesc), len(file_proto_slimcp_v1_cluster_proto_rawDesc)),
-			NumEnums:      4,
+			NumEnums:      5,
 			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -74,6 +74,6 @@ func (r *Replica) startAlone(config *raft.Config) error {
 	lone := loneReplica{leader: r.leader, ownRecord: r.ownRecordCommand}
 	r.createCommonParts(lone)
 	r.proposals, r.memberChanges = r.leader.proposer, lone
-	r.startGoroutines(lone)
+	r.startGoroutines(lone, pollSchedule{interval: lonePollInterval})
 	return nil
 }

@@ -134,8 +134,7 @@ func TestMinQuorumCountsOnlyVoters(t *testing.T) {
 	})
 }
 
-// A replica that has joined and never voted does not make up for one either: the
-// library counts it.
+// A replica that has joined and never voted does not make up for one either.
 func TestMinQuorumDoesNotCountNewcomers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)

@@ -119,7 +119,7 @@ func TestMissedLeaderHandsOverOnceAtATime(t *testing.T) {
 	if err := replica.changeLock.lock(ctx); err != nil { // so that a transfer takes a while
 		t.Fatal(err)
 	}
-	p := &autopilotDelegate{membership: replica.memberChanges.(*membership), ctx: ctx}
+	p := &autopilot{membership: replica.memberChanges.(*membership), ctx: ctx}
 	missing := MemberStatus{Member: Member{ReplicaID: "b", Voter: true}, LeaderID: replica.ReplicaID(), CannotCallLeader: true}
 	p.transferIfLeaderUnreachable([]MemberStatus{missing})
 	p.transferIfLeaderUnreachable([]MemberStatus{missing})

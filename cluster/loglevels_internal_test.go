@@ -39,7 +39,6 @@ func TestLibrariesAreTerse(t *testing.T) {
 			logger.Error("failed to heartbeat to", "peer", peer, "error", i)
 			logger.Error("failed to make requestVote RPC", "target", peer, "error", i)
 		}
-		logger.Error("Failed to reconcile current state with the desired state", "error", i)
 		logger.Warn("Election timeout reached, restarting election")
 		logger.Info("entering candidate state", "term", i)
 		logger.Info("pre-vote campaign failed, waiting for election timeout", "term", i)

@@ -86,11 +86,11 @@ func TestAReplicaThatMustNotStandKeepsItsElectionTimeout(t *testing.T) {
 }
 
 func TestTheSuccessorsOfASlowLeader(t *testing.T) {
-	const ms, unknown = time.Millisecond, -1
+	const ms = time.Millisecond
 	for _, c := range []struct {
 		b, c time.Duration
 		want string
-	}{{20 * ms, 10 * ms, "cb"}, {10 * ms, 300 * ms, "b"}, {300 * ms, 300 * ms, ""}, {10 * ms, 600 * ms, ""}, {10 * ms, unknown, ""}} {
+	}{{20 * ms, 10 * ms, "cb"}, {10 * ms, 300 * ms, "b"}, {300 * ms, 300 * ms, ""}, {10 * ms, 600 * ms, ""}} {
 		voter := func(id string, write time.Duration) MemberStatus {
 			return MemberStatus{Member: Member{ReplicaID: id, Voter: true}, Leader: id == "a", WriteTime: write}
 		}

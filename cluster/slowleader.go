@@ -23,7 +23,7 @@ const (
 // transferIfDiskSlow transfers the leadership if this leader's disk stays slow, and a majority has faster
 // ones. Every change waits for the leader's disk, but not for that of one follower. A follower
 // writes the same entries as its leader, so both times are current.
-func (p *autopilotDelegate) transferIfDiskSlow(members []MemberStatus) {
+func (p *autopilot) transferIfDiskSlow(members []MemberStatus) {
 	if min(p.writeTimes.SlowFor(), time.Since(p.startedAt)) < slowLeaderAfter || !p.mayTryHandOver() {
 		return
 	}
@@ -49,7 +49,7 @@ func (p *autopilotDelegate) transferIfDiskSlow(members []MemberStatus) {
 
 // mayTryHandOver reports whether the last attempt to hand over is long enough ago. If it was made
 // in this leadership, it has failed, and the next one only waits in case its target still stands.
-func (p *autopilotDelegate) mayTryHandOver() bool {
+func (p *autopilot) mayTryHandOver() bool {
 	last := p.slowTransferAt.Load()
 	switch {
 	case last == nil:
@@ -61,11 +61,10 @@ func (p *autopilotDelegate) mayTryHandOver() bool {
 }
 
 // fastSuccessors returns the voters that reach all others and whose disks are not slow, the fastest first,
-// if a majority could commit much faster without the leader. A voter of version 0.8.0 reports no time,
-// and does not count.
+// if a majority could commit much faster without the leader.
 func fastSuccessors(members []MemberStatus, leaderWrite time.Duration, lastIndex uint64) []MemberStatus {
 	isFaster := func(m MemberStatus) bool {
-		return !m.Leader && m.WriteTime >= 0 && m.WriteTime < leaderWrite/minWriteSpeedup && m.WhyCannotLead(lastIndex) == ""
+		return !m.Leader && m.WriteTime < leaderWrite/minWriteSpeedup && m.WhyCannotLead(lastIndex) == ""
 	}
 	if voters, faster := health.CountVoters(members, isFaster); faster <= voters/2 {
 		return nil

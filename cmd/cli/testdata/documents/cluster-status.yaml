@@ -11,6 +11,7 @@ replica_id: cp-2-00000002
 replicas:
   - address: cp-1.example:50053
     applied_index: 120
+    contact: UNSPECIFIED
     draining: false
     health: healthy
     healthy: true
@@ -25,6 +26,7 @@ replicas:
     version: v1
   - address: cp-2.example:50053
     applied_index: 119
+    contact: UNSPECIFIED
     draining: false
     health: healthy
     healthy: true
@@ -40,6 +42,7 @@ replicas:
     version: v1
   - address: cp-3.example:50053
     applied_index: 0
+    contact: UNSPECIFIED
     draining: false
     health: unreachable
     healthy: false
@@ -53,6 +56,7 @@ replicas:
     version: ""
   - address: cp-4.example:50053
     applied_index: 120
+    contact: UNSPECIFIED
     draining: false
     health: healthy
     healthy: true

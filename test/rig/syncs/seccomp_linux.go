@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -18,7 +19,16 @@ var kindOf = map[int32]Kind{
 	unix.SYS_PWRITE64: WriteAt,
 	unix.SYS_RENAMEAT: Rename, unix.SYS_RENAMEAT2: Rename,
 	unix.SYS_UNLINKAT: Remove,
+	unix.SYS_WRITE:    Write,
 }
+
+const (
+	// maxUnseenWrite is the size of the writes with which Go's runtime wakes its poller. The launcher's
+	// thread makes them too, and no hook can run while the runtime waits for that thread.
+	maxUnseenWrite = 8
+	// thirdArgumentOffset is where the kernel's struct seccomp_data has the low half of a call's third argument.
+	thirdArgumentOffset = 32
+)
 
 // listener is the descriptor on which the kernel reports the calls that a filter has stopped.
 type listener uintptr
@@ -46,11 +56,18 @@ type response struct {
 func filterThread(kinds Kind) (listener, error) {
 	steps := []unix.SockFilter{{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}} // loads the call's number
 	for number, kind := range kindOf {
-		if kinds&kind != 0 {
+		if kinds&kind != 0 && kind != Write {
 			steps = append(steps,
 				unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: uint32(number), Jf: 1},
 				unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_USER_NOTIF})
 		}
+	}
+	if kinds&Write != 0 { // It comes last, since it replaces the call's number with the size.
+		steps = append(steps,
+			unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_WRITE, Jf: 3},
+			unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: thirdArgumentOffset},
+			unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JGT | unix.BPF_K, K: maxUnseenWrite, Jf: 1},
+			unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_USER_NOTIF})
 	}
 	steps = append(steps, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW})
 	program := unix.SockFprog{Len: uint16(len(steps)), Filter: &steps[0]}
@@ -105,7 +122,7 @@ func (l listener) answer(n notification, answer Answer) {
 func (n notification) call() (call Call, err error) {
 	call.Kind = kindOf[n.number]
 	if call.Kind == Rename || call.Kind == Remove {
-		call.Path, err = n.stringAt(n.arguments[1])
+		call.Path, err = n.pathAt(int32(n.arguments[0]), n.arguments[1])
 		return call, err
 	}
 	if call.Kind == WriteAt {
@@ -114,6 +131,20 @@ func (n notification) call() (call Call, err error) {
 	call.Descriptor = fmt.Sprintf("/proc/%d/fd/%d", n.thread, int32(n.arguments[0]))
 	call.Path, err = os.Readlink(call.Descriptor)
 	return call, err
+}
+
+// pathAt returns the absolute path for a descriptor of a directory, and a name in the caller's memory.
+func (n notification) pathAt(directory int32, address uint64) (string, error) {
+	name, err := n.stringAt(address)
+	if err != nil || filepath.IsAbs(name) {
+		return name, err
+	}
+	link := fmt.Sprintf("/proc/%d/fd/%d", n.thread, directory)
+	if directory == unix.AT_FDCWD {
+		link = fmt.Sprintf("/proc/%d/cwd", n.thread)
+	}
+	parent, err := os.Readlink(link)
+	return filepath.Join(parent, name), err
 }
 
 // stringAt reads a path from the caller's memory.

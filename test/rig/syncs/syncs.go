@@ -20,20 +20,20 @@ const (
 	WriteAt                  // pwrite
 	Rename                   // renameat and renameat2
 	Remove                   // unlinkat
+	Write                    // write, also to a pipe or socket, if it has more than 8 bytes
 )
 
 // String returns the name of a single kind.
 func (k Kind) String() string {
-	return map[Kind]string{Sync: "sync", WriteAt: "write", Rename: "rename", Remove: "removal"}[k]
+	return map[Kind]string{Sync: "sync", WriteAt: "write", Rename: "rename", Remove: "removal", Write: "write"}[k]
 }
 
 // Call is a system call that waits for its answer. It has had no effect yet.
 type Call struct {
 	Kind Kind
-	// Path names the file or directory. For Rename and Remove it is the program's argument, which may
-	// be relative.
+	// Path names the file or directory, and for Rename its old name. A pipe is "pipe:[INODE]".
 	Path string
-	// Descriptor is a path in /proc that opens the file of a Sync or WriteAt, even a deleted file. It is
+	// Descriptor is a path in /proc that opens the file of a sync or a write, even a deleted file. It is
 	// valid until the hook returns.
 	Descriptor string
 	// Offset and Bytes are the range of a WriteAt.
@@ -50,7 +50,8 @@ type Answer struct {
 	Errno syscall.Errno
 }
 
-// Hook answers a call, which waits meanwhile. Hooks run concurrently, each call in its own goroutine.
+// Hook answers a call, which waits meanwhile. Hooks run concurrently, each call in its own goroutine,
+// so a hook may block to make a call hang.
 type Hook func(Call) Answer
 
 // Starter returns a function that calls Start, for the field Starter in package process.

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
@@ -32,7 +33,11 @@ func useFile(path string) {
 	if err == nil {
 		_, err = file.WriteAt([]byte("abc"), 5)
 	}
-	fmt.Println(err, file.Sync(), os.Rename(path, path+".new"), os.Remove(path+".new"))
+	if err == nil {
+		_, err = file.WriteString("more than 8 bytes")
+	}
+	folder := must.Value(os.OpenRoot(filepath.Dir(path))) // Its calls have a relative path.
+	fmt.Println(err, file.Sync(), os.Rename(path, path+".new"), folder.Remove("file.new"))
 }
 
 // run runs useFile as the child of a shell, and returns its output.
@@ -48,7 +53,8 @@ func run(t *testing.T, kinds syncs.Kind, hook syncs.Hook) string {
 
 func TestHookSeesTheChosenCalls(t *testing.T) {
 	for kinds, want := range map[syncs.Kind][]string{
-		syncs.Sync: {"sync file 0+0"},
+		syncs.Sync:               {"sync file 0+0"},
+		syncs.Sync | syncs.Write: {"write file 0+0", "sync file 0+0"},
 		syncs.Sync | syncs.WriteAt | syncs.Rename | syncs.Remove: {"write file 5+3", "sync file 0+0", "rename file 0+0", "removal file.new 0+0"},
 	} {
 		var mu sync.Mutex
@@ -56,7 +62,9 @@ func TestHookSeesTheChosenCalls(t *testing.T) {
 		output := run(t, kinds, func(call syncs.Call) syncs.Answer {
 			mu.Lock()
 			defer mu.Unlock()
-			seen = append(seen, fmt.Sprintf("%v %s %d+%d", call.Kind, filepath.Base(call.Path), call.Offset, call.Bytes))
+			if filepath.IsAbs(call.Path) { // The program's output goes to a pipe.
+				seen = append(seen, fmt.Sprintf("%v %s %d+%d", call.Kind, filepath.Base(call.Path), call.Offset, call.Bytes))
+			}
 			return syncs.Answer{}
 		})
 		mu.Lock()

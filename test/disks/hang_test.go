@@ -32,15 +32,12 @@ func (h hang) run(x *trial) {
 	x.note("the disk of %s hangs after %d syncs; it leads: %t", hung.name, h.after, h.atLeader)
 	hung.harm = judge.Interrupted
 	left := h.after
-	x.power.arm(&outage{watched: hung, affected: []*machine{hung}, cancel: func() {}, decide: func(_ *machine, call syncs.Call) fate {
+	disk := x.setTrap(hung, func(call syncs.Call) bool {
 		if filepath.Base(call.Path) == logName {
 			left--
 		}
-		if left < 0 {
-			return hangSync
-		}
-		return proceed
-	}})
+		return left < 0
+	})
 	for range h.after + 2 {
 		name, began := x.nextName(), time.Now()
 		x.poll(x.t.Context(), "a change is acknowledged", func() error { return x.add(x.t.Context(), other, name) })
@@ -49,7 +46,7 @@ func (h hang) run(x *trial) {
 		}
 	}
 	x.stop(hung)
-	x.power.arm(nil)
+	disk.open()
 	x.start(hung)
 	x.settle()
 }

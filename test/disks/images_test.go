@@ -59,8 +59,9 @@ func newLane(t *testing.T) *lane {
 	return l
 }
 
-// load gives cp-1 to cp-3 the disks of an image, which it prepares if the lane has none of this kind.
-func (x *trial) load(kind imageKind) {
+// imageOf returns the lane's image of a kind, and prepares it if there is none. Each kind is another
+// cluster, whose replicas have the same names and addresses.
+func (x *trial) imageOf(kind imageKind) *image {
 	if x.lane.images[kind] == nil {
 		var builder *trial
 		if !x.t.Run("image", func(t *testing.T) {
@@ -70,7 +71,13 @@ func (x *trial) load(kind imageKind) {
 			x.fail("the image with %s cannot be prepared: %s (see %s)", kind, builder.failure, builder.folder)
 		}
 	}
-	x.image = x.lane.images[kind]
+	return x.lane.images[kind]
+}
+
+// load gives cp-1 to cp-3 the disks of an image.
+func (x *trial) load(kind imageKind) {
+	x.image = x.imageOf(kind)
+	x.clusterID = identityIn(filepath.Join(x.image.folder, x.cp3.name)).ClusterID
 	x.note("image with %s", kind)
 	x.beginHistory(x.image.state)
 	for _, m := range x.founders() {

@@ -5,6 +5,7 @@ package disks_test
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -40,6 +41,7 @@ const (
 	logName       = "raft.db"
 	snapshotsName = "snapshots"
 	committedName = "committed"
+	identityName  = "identity.json"
 )
 
 // machine is a replica with its disk, and an operator's connection to it.
@@ -47,7 +49,11 @@ type machine struct {
 	*process.Replica
 	name   string
 	folder string // the disk, which contains the data directory
-	raft   string // the settings for the next start
+
+	// These settings of the cluster section are for the next start.
+	raft      string
+	security  string
+	otherKeys []string
 
 	cluster slimcppb.ClusterServiceClient
 	control controlplanepb.ControlPlaneServiceClient
@@ -55,10 +61,17 @@ type machine struct {
 	harm    judge.Harm
 	started bool               // true from a start until the test ends the process or cuts the power
 	runs    []*process.Process // all its processes so far
+	// staysDown is true if the case itself starts the replica again after a stop.
+	staysDown bool
+	// unopened lists the directory that has taken the place of the one which the process has opened. It is
+	// nil if there is none.
+	unopened listing
+	// judgedFolders are the folders of its repairs that the judge has accepted.
+	judgedFolders []string
 }
 
 func (x *trial) newMachine(member process.Member) *machine {
-	m := &machine{name: member.Name, folder: filepath.Join(x.folder, member.Name), raft: usualTimeouts}
+	m := &machine{name: member.Name, folder: filepath.Join(x.folder, member.Name), raft: usualTimeouts, security: "insecure: true"}
 	x.must(os.Mkdir(m.folder, 0o700))
 	member.DataDir = filepath.Join(m.folder, "data")
 	m.Replica = process.NewMember(x.t, binaries, member)
@@ -77,13 +90,37 @@ func (x *trial) newMachine(member process.Member) *machine {
 }
 
 func (m *machine) configure(x *trial) {
-	m.Member.Section = fmt.Sprintf("insecure: true, autopilot: {stabilization_time: 300ms}, raft: {%s}", m.raft)
+	keys := []string{m.security, "autopilot: {stabilization_time: 300ms}", "raft: {" + m.raft + "}"}
+	m.Member.Section = strings.Join(append(keys, m.otherKeys...), ", ")
 	m.Configure(x.t, m.Member)
+}
+
+// discovery is how a replica with an empty disk finds its cluster.
+type discovery string
+
+const (
+	byOperator  discovery = "no join list"
+	byJoinList  discovery = "a join list"
+	byBootstrap discovery = "bootstrap_expect"
+)
+
+// setDiscovery configures cp-1 to cp-4 for their next starts.
+func (x *trial) setDiscovery(d discovery) {
+	x.note("the replicas have %s", d)
+	for _, m := range x.machines {
+		if d != byOperator {
+			m.otherKeys = append(m.otherKeys, fmt.Sprintf("join: [%q, %q, %q]", x.cp1.Cluster, x.cp2.Cluster, x.cp3.Cluster))
+		}
+		if d == byBootstrap {
+			m.otherKeys = append(m.otherKeys, "bootstrap_expect: 3")
+		}
+	}
 }
 
 // start starts replicas, and does not wait for them.
 func (x *trial) start(machines ...*machine) {
 	for _, m := range machines {
+		m.unopened = nil
 		m.configure(x)
 		m.Launch(x.t)
 		m.started, m.runs = true, append(m.runs, m.Process)
@@ -97,6 +134,7 @@ func (x *trial) stop(machines ...*machine) {
 		if m.started {
 			m.started = false
 			m.Kill(x.t)
+			x.checkUnopened(m)
 		}
 	}
 }
@@ -134,6 +172,20 @@ func (m *machine) status(ctx context.Context) (*slimcppb.ClusterStatusResponse, 
 	return status, nil, err
 }
 
+// identity is a part of the file identity.json.
+type identity struct {
+	ReplicaID string `json:"replica_id"`
+	ClusterID string `json:"cluster_id"`
+}
+
+// identityIn returns the identity in a folder. It is empty if the file is missing or cannot be decoded.
+func identityIn(folder string) (found identity) {
+	if content, err := os.ReadFile(filepath.Join(folder, identityName)); err != nil || json.Unmarshal(content, &found) != nil {
+		return identity{}
+	}
+	return found
+}
+
 // snapshotsIn returns the names of the finished snapshots of a data directory, the newest last.
 func snapshotsIn(dataDir string) []string {
 	entries, _ := os.ReadDir(filepath.Join(dataDir, snapshotsName)) // Without the folder there are none.
@@ -149,10 +201,12 @@ func snapshotsIn(dataDir string) []string {
 }
 
 // hasNewSnapshot reports whether a replica has a snapshot that no disk of the image has.
-func (x *trial) hasNewSnapshot(m *machine) bool {
+func (x *trial) hasNewSnapshot(m *machine) bool { return x.hasNewSnapshotIn(m.Member.DataDir) }
+
+func (x *trial) hasNewSnapshotIn(dataDir string) bool {
 	position := func(name string) string { return name[:max(0, strings.LastIndex(name, "-"))] }
 	old := snapshotsIn(filepath.Join(x.image.folder, x.cp3.name))
-	return slices.ContainsFunc(snapshotsIn(m.Member.DataDir), func(name string) bool {
+	return slices.ContainsFunc(snapshotsIn(dataDir), func(name string) bool {
 		return !slices.ContainsFunc(old, func(known string) bool { return position(known) == position(name) })
 	})
 }

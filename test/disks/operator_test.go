@@ -8,11 +8,15 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/disks/internal/judge"
 )
+
+// errNotSent means that a restore has not reached its replica, and so cannot take effect.
+var errNotSent = errors.New("the restore was not sent")
 
 // savedState is a snapshot file, and the state in it.
 type savedState struct {
@@ -40,7 +44,7 @@ func (x *trial) nextName() string {
 
 // add asks a replica once to add a segment.
 func (x *trial) add(ctx context.Context, m *machine, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, x.changeTimeout)
 	defer cancel()
 	_, err := m.control.AddSegment(ctx, &controlplanepb.AddSegmentRequest{Name: name})
 	x.history.Add(name, err == nil)
@@ -53,6 +57,25 @@ func (x *trial) change(ctx context.Context, count int) {
 		name := x.nextName()
 		x.poll(ctx, "a change is acknowledged", x.atAny(func(m *machine) error { return x.add(ctx, m, name) }))
 	}
+}
+
+// changeBefore makes a change at one replica, which must be acknowledged before a deadline.
+func (x *trial) changeBefore(deadline time.Time, m *machine) {
+	name := x.nextName()
+	x.pollFor(x.t.Context(), time.Until(deadline), "a change is acknowledged", func() error { return x.add(x.t.Context(), m, name) })
+}
+
+// changeUntil asks a replica for a change twice a second, until a condition returns nil.
+func (x *trial) changeUntil(within time.Duration, m *machine, what string, condition func() error) {
+	var askedAt time.Time
+	x.pollFor(x.t.Context(), within, what, func() error {
+		err := condition()
+		if err != nil && time.Since(askedAt) > time.Second/2 {
+			askedAt = time.Now()
+			_ = x.add(x.t.Context(), m, x.nextName()) // The history has its outcome.
+		}
+		return err
+	})
 }
 
 // read asks a replica once for a linearizable read, and fails the case if the answer is wrong.
@@ -163,26 +186,38 @@ func (x *trial) save() (saved savedState) {
 func (x *trial) restore(m *machine, saved savedState) error {
 	ctx, cancel := context.WithTimeout(x.t.Context(), *patience)
 	defer cancel()
+	err := m.sendRestore(ctx, saved, &slimcppb.RestoreOptions{})
+	if !errors.Is(err, errNotSent) {
+		x.recordRestore(saved, err == nil)
+	}
+	return err
+}
+
+// sendRestore asks the replica for a restore. Any goroutine may call it.
+func (m *machine) sendRestore(ctx context.Context, saved savedState, options *slimcppb.RestoreOptions) error {
 	stream, err := m.cluster.RestoreSnapshot(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", errNotSent, err)
 	}
 	for _, part := range []*slimcppb.RestoreSnapshotRequest{
-		{Part: &slimcppb.RestoreSnapshotRequest_Options{Options: &slimcppb.RestoreOptions{}}},
+		{Part: &slimcppb.RestoreSnapshotRequest_Options{Options: options}},
 		{Part: &slimcppb.RestoreSnapshotRequest_Data{Data: saved.file}},
 	} {
 		if err := stream.Send(part); err != nil && !errors.Is(err, io.EOF) { // After io.EOF the answer has the cause.
-			return err
+			return fmt.Errorf("%w: %w", errNotSent, err)
 		}
 	}
 	_, err = stream.CloseAndRecv()
-	x.history.Restore(saved.state, err == nil)
-	if err != nil {
+	return err
+}
+
+func (x *trial) recordRestore(saved savedState, acknowledged bool) {
+	x.history.Restore(saved.state, acknowledged)
+	if !acknowledged {
 		for _, m := range x.machines { // Any of them may be the leader, which stops if it cannot tell the outcome.
 			m.harm = max(m.harm, judge.Interrupted)
 		}
 	}
-	return err
 }
 
 // restoreUntilDone repeats a restore until it is acknowledged.

@@ -23,7 +23,6 @@ type fate int
 const (
 	proceed  fate = iota
 	failSync      // the call, which is a sync, returns an error
-	hangSync      // the call, which is a sync, does not return
 	cutPower      // the power goes before the call has any effect
 )
 
@@ -48,6 +47,8 @@ type power struct {
 	processes map[*machine]*os.Process
 	off       map[*machine]bool
 	outage    *outage
+	// hindrances see each call first, and may block it. They run concurrently, and without mu.
+	hindrances []func(*machine, syncs.Call)
 }
 
 func newPower(t *testing.T) *power {
@@ -70,6 +71,30 @@ func (p *power) track(machines []*machine) (err error) {
 		}
 	}
 	return nil
+}
+
+// intercept adds kinds of calls, for the programs that start from now on.
+func (p *power) intercept(kinds syncs.Kind) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.kinds |= kinds
+}
+
+// hinder adds a function that sees each further call, and may block it.
+func (p *power) hinder(hindrance func(*machine, syncs.Call)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.hindrances = append(p.hindrances, hindrance)
+}
+
+// awaitHindrances returns when no hindrance blocks a call any more.
+func (p *power) awaitHindrances(m *machine, call syncs.Call) {
+	p.mu.Lock()
+	hindrances := p.hindrances
+	p.mu.Unlock()
+	for _, hindrance := range hindrances {
+		hindrance(m, call)
+	}
 }
 
 func (p *power) close() {
@@ -95,6 +120,7 @@ func (p *power) starter(m *machine) func(*exec.Cmd) error {
 }
 
 func (p *power) answer(m *machine, cmd *exec.Cmd, call syncs.Call) syncs.Answer {
+	p.awaitHindrances(m, call)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	failure := syncs.Answer{Errno: syscall.EIO}
@@ -109,8 +135,6 @@ func (p *power) answer(m *machine, cmd *exec.Cmd, call syncs.Call) syncs.Answer 
 	case decided == cutPower:
 		p.cutLocked()
 		return failure
-	case decided == hangSync:
-		return syncs.Answer{Delay: *patience, Errno: syscall.EIO}
 	case decided == failSync:
 		p.check(disk.FailSync(call.Descriptor))
 		return failure

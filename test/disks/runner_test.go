@@ -121,6 +121,7 @@ func (r *runner) runInLane(l *lane, cases <-chan testCase) {
 			x := newTrial(t, r, l, r.randomFor("running "+c.name))
 			defer r.record(c, x)
 			c.run(x)
+			x.judgeSetAside()
 		})
 	}
 }

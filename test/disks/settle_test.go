@@ -5,11 +5,13 @@ package disks_test
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/disks/internal/judge"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // maxStarts bounds how often a replica is started in one case, so that one that never returns fails the case.
@@ -24,7 +26,7 @@ const (
 // harmOf returns what has happened to a replica's disk. A restore that the cluster has dropped counts as
 // damage on a replica that still has its snapshot, or has set it aside.
 func (x *trial) harmOf(m *machine) judge.Harm {
-	if x.image != nil && x.history.RestoreWasDropped() && (x.hasNewSnapshot(m) || len(m.setAside()) > 0) {
+	if x.image != nil && x.history.RestoreWasDropped() && slices.ContainsFunc(append(m.setAside(), m.Member.DataDir), x.hasNewSnapshotIn) {
 		return judge.Damaged
 	}
 	return m.harm
@@ -47,10 +49,18 @@ func (x *trial) verdictOn(m *machine, seen judge.Replica) judge.Verdict {
 // as systemd would.
 func (x *trial) supervise() {
 	for _, m := range x.machines {
-		if !m.started || !m.Exited() || x.power.isOff(m) {
+		if !m.started || x.power.isOff(m) {
+			continue
+		}
+		hasEnded := m.Exited() // Ask first, so that the check sees all that the process has written.
+		if x.checkUnopened(m); !hasEnded {
 			continue
 		}
 		if x.verdictOn(m, judge.Replica{Ended: true, ExitCode: m.Wait(x.t, *patience)}) != judge.NeedsRestart {
+			continue
+		}
+		if m.staysDown {
+			m.started = false
 			continue
 		}
 		if len(m.runs) >= maxStarts {
@@ -86,7 +96,25 @@ func (x *trial) settle() (state []string) {
 		}
 		return errors.Join(open...)
 	})
+	x.judgeSetAside()
 	return state
+}
+
+// judgeSetAside fails the case if a replica has set sound files aside, in its data directory or in another
+// one on its machine. Each folder is judged once, since a later part of the case may begin without harm.
+func (x *trial) judgeSetAside() {
+	for _, m := range x.machines {
+		for _, folder := range must.Value(filepath.Glob(filepath.Join(m.folder, "*", "set-aside-*"))) {
+			if slices.Contains(m.judgedFolders, folder) {
+				continue
+			}
+			aside := judge.SetAside{Harm: x.harmOf(m), ClusterOfFiles: identityIn(folder).ClusterID, Cluster: x.clusterID}
+			if err := aside.Check(); err != nil {
+				x.fail("%s: %v: %s", m.name, err, folder)
+			}
+			m.judgedFolders = append(m.judgedFolders, folder)
+		}
+	}
 }
 
 // examine returns the verdict on a replica, the state that it serves, and what it has answered.
@@ -99,10 +127,14 @@ func (x *trial) examine(m *machine) (verdict judge.Verdict, state []string, answ
 	state, readErr := x.read(x.t.Context(), m)
 	seen := judge.Replica{
 		Serves: readErr == nil,
-		Votes:  row.GetHealthy() && (row.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_VOTER || row.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_LEADER),
+		Votes:  isHealthyVoter(row),
 	}
 	if row.GetReason() == slimcppb.Reason_REASON_REPLICA_CORRUPT {
 		seen.Fence = row.GetProblem()
 	}
 	return x.verdictOn(m, seen), state, fmt.Sprintf("read: %v; status: %v, role %v, problem %q", readErr, statusErr, row.GetRole(), row.GetProblem())
+}
+
+func isHealthyVoter(row *slimcppb.ReplicaStatus) bool {
+	return row.GetHealthy() && (row.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_VOTER || row.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_LEADER)
 }

@@ -156,7 +156,7 @@ func cutInstallation(x *trial, c cut) {
 // cutRepair interrupts a replica that sets its files aside. They must all be in one folder afterwards.
 func cutRepair(x *trial, c cut) {
 	x.load(pick(x.random, logged, restored))
-	damage{target: fixedTarget("the identity", "identity.json"), edit: truncate}.apply(x)
+	damage{target: fixedTarget("the identity", identityName), edit: truncate}.apply(x)
 	log := must.Value(os.ReadFile(filepath.Join(x.cp3.Member.DataDir, logName)))
 	x.must(x.power.track(x.machines))
 	x.start(x.cp1, x.cp2)

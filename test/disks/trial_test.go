@@ -4,6 +4,7 @@ package disks_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -36,8 +37,10 @@ type trial struct {
 	cp4           *machine // the newcomer
 	machines      []*machine
 
-	history     *judge.History
-	changeCount int
+	clusterID     string // that of the image
+	history       *judge.History
+	changeCount   int
+	changeTimeout time.Duration // bounds one call for a change
 
 	// The fields below are for the report.
 	kind, outcome string
@@ -48,7 +51,7 @@ type trial struct {
 
 func newTrial(t *testing.T, r *runner, l *lane, random *rand.Rand) *trial {
 	t.Helper()
-	x := &trial{t: t, runner: r, lane: l, random: random, outcome: "all serve", power: newPower(t)}
+	x := &trial{t: t, runner: r, lane: l, random: random, outcome: "all serve", power: newPower(t), changeTimeout: callTimeout}
 	x.beginHistory(nil)
 	var err error
 	x.folder, err = os.MkdirTemp("", "slim-cp-disks-") //nolint:usetesting // a test's own directory is removed after a failure too
@@ -103,6 +106,12 @@ func (x *trial) fail(format string, args ...any) {
 	x.t.Fatal(x.failure)
 }
 
+// skip ends a case that this machine cannot run. The summary counts it with its reason.
+func (x *trial) skip(reason error) {
+	x.outcome = "skipped: " + reason.Error()
+	x.t.Skip(reason)
+}
+
 func (x *trial) must(err error) {
 	x.t.Helper()
 	if err != nil {
@@ -127,7 +136,7 @@ func (x *trial) pollFor(ctx context.Context, within time.Duration, what string, 
 			return true
 		}
 		if time.Now().After(deadline) && ctx.Err() == nil {
-			x.fail("not within %v: %s: %v", within, what, err)
+			x.fail("not within %v: %s: %v", within.Round(time.Second), what, err)
 		}
 		select {
 		case <-time.After(pollPeriod):
@@ -135,6 +144,21 @@ func (x *trial) pollFor(ctx context.Context, within time.Duration, what string, 
 		}
 	}
 	return false
+}
+
+// watch judges the replicas for a time in which something must not happen, or until done returns true.
+func (x *trial) watch(period time.Duration, done func() bool) {
+	ctx, cancel := context.WithTimeout(x.t.Context(), period)
+	defer cancel()
+	x.pollFor(ctx, period+*patience, "the time passes", func() error { return unless(done(), "not yet") })
+}
+
+// unless returns an error with a text, unless a condition holds.
+func unless(condition bool, otherwise string) error {
+	if condition {
+		return nil
+	}
+	return errors.New(otherwise)
 }
 
 // pick returns a random element.

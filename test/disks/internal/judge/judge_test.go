@@ -115,3 +115,23 @@ func TestCheckStop(t *testing.T) {
 		}
 	}
 }
+
+func TestSetAside(t *testing.T) {
+	const own, flipped, other = "4f2a-77c1", "4f2a-77c3", "90be-1d05"
+	for name, c := range map[string]struct {
+		harm    judge.Harm
+		cluster string
+		right   bool
+	}{
+		"damaged":                  {judge.Damaged, own, true},
+		"without an identity":      {judge.Damaged, "", true},
+		"with a damaged identity":  {judge.Damaged, flipped, true},
+		"of another cluster":       {judge.Damaged, other, false},
+		"sound":                    {judge.Unharmed, own, false},
+		"sound, after a hung sync": {judge.Interrupted, own, false},
+	} {
+		if err := (judge.SetAside{Harm: c.harm, ClusterOfFiles: c.cluster, Cluster: own}).Check(); (err == nil) != c.right {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -13,11 +13,11 @@ type Harm int
 const (
 	// Unharmed replicas must keep running, serve and vote.
 	Unharmed Harm = iota
-	// Interrupted replicas have had a write fail, or take part in a restore whose outcome is open. They may
-	// stop, and must serve and vote after the next start.
+	// Interrupted replicas have had a write fail or hang, have lost their directory for a time, or take part
+	// in a restore whose outcome is open. They may stop, and must serve and vote after the next start.
 	Interrupted
-	// Damaged replicas have damaged files, or a restore that the cluster has dropped. They may stop or be
-	// fenced if they say why, and must then serve and vote again without an operator.
+	// Damaged replicas have damaged or outdated files, or a restore that the cluster has dropped. They may
+	// stop or be fenced if they say why, and must then serve and vote again without an operator.
 	Damaged
 )
 

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,9 +13,9 @@ import (
 )
 
 const (
-	// quorumInterval is how often a replica without a leader polls the voters.
+	// quorumInterval is how often a replica without a leader polls the members.
 	quorumInterval = 250 * time.Millisecond
-	// quorumPollTimeout is the timeout of one poll of the voters. It is short, since callers should get
+	// quorumPollTimeout is the timeout of one poll of the members. It is short, since callers should get
 	// an error within 2 s, and noticing the lost leader may take 1 s of that.
 	quorumPollTimeout = 500 * time.Millisecond
 	// quorumLossGrace is how long the quorum must be lost before callers stop waiting for a leader. A
@@ -27,39 +25,37 @@ const (
 	quorumLogDelay = 5 * time.Second
 )
 
-// QuorumLostError reports that too few voters answer to elect a leader. It matches ErrNoLeader.
-type QuorumLostError struct {
-	Answering, Voters int
-	Missing           []string // ids of the voters that do not answer
+// NoLeaderError says why this replica cannot get a leader, and what to do. It matches ErrNoLeader.
+type NoLeaderError struct {
+	Advice     health.Finding
+	QuorumLost bool
 }
 
-func (e *QuorumLostError) Error() string {
-	return fmt.Sprintf("no leader, quorum lost: %d of %d voters answer, %d are needed (no answer from %s): start the others again; "+
-		"if they are lost for good, save what this one has with slim-cp snapshot save --stale, stop it, and run slim-cp cluster recover",
-		e.Answering, e.Voters, e.Voters/2+1, strings.Join(e.Missing, ", "))
-}
+func (e *NoLeaderError) Error() string { return "no leader, " + e.Advice.Text() }
 
 // Is makes errors.Is(err, ErrNoLeader) true.
-func (e *QuorumLostError) Is(target error) bool { return target == ErrNoLeader }
+func (e *NoLeaderError) Is(target error) bool { return target == ErrNoLeader }
 
-// quorumWatch detects, while this replica has no leader, that too few voters answer to elect one.
+// quorumWatch detects, while this replica has no leader, that it waits for one in vain: too few voters
+// answer to elect one, or they refuse this replica.
 type quorumWatch struct {
 	raft        consensus
 	leaderWatch *leaderWatch
 	poller      *memberPoller
+	self        func() health.Self
 	draining    *atomic.Bool // true while this replica shuts down
 	logger      hclog.Logger
 
 	mu         sync.Mutex
 	lostSince  time.Time // zero while there is a quorum
 	lossLogged bool
-	// waitCtx is cancelled, with a QuorumLostError as its cause, when callers should stop waiting for a leader.
+	// waitCtx is cancelled, with a NoLeaderError as its cause, when callers should stop waiting for a leader.
 	waitCtx    context.Context
 	cancelWait context.CancelCauseFunc
 }
 
 // recordPoll stores the result of a poll that ran from began until now. lost is nil if there is a quorum.
-func (q *quorumWatch) recordPoll(lost *QuorumLostError, began, now time.Time) {
+func (q *quorumWatch) recordPoll(lost *NoLeaderError, began, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if lost == nil {
@@ -103,7 +99,7 @@ func (q *quorumWatch) takeUnloggedChange(now time.Time) (lost, back bool) {
 	return false, false
 }
 
-// WhileQuorum returns a context that is also cancelled, with a QuorumLostError as its cause, when no
+// WhileQuorum returns a context that is also cancelled, with a NoLeaderError as its cause, when no
 // leader can be elected. Callers that wait for a leader then fail at once.
 func (r *Replica) WhileQuorum(ctx context.Context) (context.Context, context.CancelFunc) {
 	return r.quorumWatch.whileQuorum(ctx)
@@ -125,7 +121,7 @@ func (q *quorumWatch) whileQuorum(ctx context.Context) (context.Context, context
 	return ctx, func() { stop(); cancel(nil) }
 }
 
-// watch polls the other voters while this replica has no leader.
+// watch polls the other members while this replica has no leader.
 func (q *quorumWatch) watch(ctx context.Context) {
 	sleep.EveryAligned(ctx, quorumInterval, func() {
 		// While there is a leader, wait for a change instead of polling. Get the channel before reading
@@ -141,10 +137,10 @@ func (q *quorumWatch) watch(ctx context.Context) {
 	})
 }
 
-// checkQuorum polls the voters, records whether there is a quorum, and logs a change.
+// checkQuorum polls the members, records whether there is a quorum, and logs a change.
 func (q *quorumWatch) checkQuorum(ctx context.Context) {
 	began := time.Now()
-	lost := q.pollVoters(ctx)
+	lost := q.pollMembers(ctx)
 	if ctx.Err() != nil {
 		return
 	}
@@ -154,6 +150,8 @@ func (q *quorumWatch) checkQuorum(ctx context.Context) {
 		return // this replica is stopping, and so are the others: do not log the loss
 	}
 	switch lostNow, back := q.takeUnloggedChange(now); {
+	case lostNow && !lost.QuorumLost:
+		q.logger.Warn("this replica cannot get a leader", "reason", lost)
 	case lostNow:
 		q.logger.Error("quorum lost: no change is possible until a majority of the voters runs", "reason", lost)
 	case back:
@@ -161,24 +159,17 @@ func (q *quorumWatch) checkQuorum(ctx context.Context) {
 	}
 }
 
-// pollVoters returns an error if too few voters answer to elect a leader, and nil if there is a leader
-// or a quorum.
-func (q *quorumWatch) pollVoters(ctx context.Context) *QuorumLostError {
+// pollMembers returns an error if this replica waits for a leader in vain, and nil otherwise.
+func (q *quorumWatch) pollMembers(ctx context.Context) *NoLeaderError {
 	if q.raft.leaderID() != "" {
 		return nil
 	}
-	voters := q.raft.voters()
 	ctx, cancel := context.WithTimeout(ctx, quorumPollTimeout)
 	defer cancel()
-	lost := &QuorumLostError{Voters: len(voters)}
-	for _, status := range q.poller.poll(ctx, voters) {
-		if status.Contact == health.Silent {
-			lost.Missing = append(lost.Missing, status.ReplicaID)
-		}
-	}
-	lost.Answering = lost.Voters - len(lost.Missing)
-	if lost.Voters == 0 || lost.Answering > lost.Voters/2 || q.raft.leaderID() != "" {
+	members := q.poller.pollAll(ctx)
+	verdict := health.Assess(members, q.self())
+	if !verdict.IsWaitInVain() {
 		return nil
 	}
-	return lost
+	return &NoLeaderError{Advice: *verdict.Advice, QuorumLost: verdict.QuorumLost}
 }

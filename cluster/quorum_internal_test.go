@@ -9,7 +9,7 @@ import (
 // A quorum that is lost for a moment, as in a restart of all replicas, ends no wait and
 // is no line in the log; one that is lost for long is one line, and its end another.
 func TestQuorumLostForAMoment(t *testing.T) {
-	lost := &QuorumLostError{Answering: 1, Voters: 3, Missing: []string{"b", "c"}}
+	lost := &NoLeaderError{QuorumLost: true}
 	begin := time.Now()
 	var q quorumWatch
 	ended := func() bool {
@@ -19,7 +19,7 @@ func TestQuorumLostForAMoment(t *testing.T) {
 	}
 	for _, step := range []struct {
 		at          time.Duration
-		lost        *QuorumLostError
+		lost        *NoLeaderError
 		ended       bool
 		said, unsay bool
 	}{

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,9 +40,9 @@ func TestNobodyWaitsForALeaderWithoutAQuorum(t *testing.T) {
 		if _, err := a.Propose(waiting, register(3)); !errors.Is(err, context.Canceled) || errors.Is(err, cluster.ErrUnknownOutcome) {
 			t.Errorf("a proposal that nobody waits for: %v", err)
 		}
-		var lost *cluster.QuorumLostError
+		var lost *cluster.NoLeaderError
 		if err := context.Cause(waiting); !errors.As(err, &lost) || !errors.Is(err, cluster.ErrNoLeader) ||
-			lost.Answering != 1 || lost.Voters != 3 || len(lost.Missing) != 2 {
+			!lost.QuorumLost || !strings.Contains(err.Error(), "1 of 3 voters answer, 2 are needed (no answer from b-") {
 			t.Errorf("the reason is %v", err)
 		}
 		e.start("b")

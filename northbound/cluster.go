@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -65,6 +66,10 @@ func (s *Service) ClusterStatus(ctx context.Context, _ *slimcppb.ClusterStatusRe
 		Generation: seen.Generation, Index: seen.Index, Schema: seen.Schema,
 		FailureTolerance: uint32(seen.FailureTolerance), Notes: s.replicaWarnings(), LeaderWorks: seen.LeaderWorks,
 		QuorumLost: seen.QuorumLost, Waiting: nilIfZero(seen.Waiting),
+	}
+	if seen.Advice != nil {
+		advice := clusterFinding(*seen.Advice)
+		response.Advice, response.Notes = advice.Proto(), slices.Insert(response.Notes, 0, advice.Text())
 	}
 	for _, member := range seen.Members {
 		response.Replicas = append(response.Replicas, replicaStatus(member, seen.LeaderID))

@@ -97,11 +97,11 @@ func (s *Service) readLinearizable(ctx context.Context) (*fsm.View, error) {
 	return view, err
 }
 
-// explainQuorumLoss replaces err with the QuorumLostError that ended ctx, if there is one. That error
-// explains why no leader can be elected. cluster.ErrUnknownOutcome is kept, since the change may still
+// explainQuorumLoss replaces err with the NoLeaderError that ended ctx, if there is one. That error
+// explains why this replica gets no leader. cluster.ErrUnknownOutcome is kept, since the change may still
 // take effect.
 func explainQuorumLoss(ctx context.Context, err error) error {
-	var lost *cluster.QuorumLostError
+	var lost *cluster.NoLeaderError
 	if err == nil || errors.Is(err, cluster.ErrUnknownOutcome) || !errors.As(context.Cause(ctx), &lost) {
 		return err
 	}

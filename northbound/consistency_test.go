@@ -56,7 +56,7 @@ func TestUnconfirmedRead(t *testing.T) {
 func TestCallersAreToldThatTheQuorumIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := twoGroups(t)
-		lost := &cluster.QuorumLostError{Answering: 1, Voters: 3, Missing: []string{"cp-2", "cp-3"}}
+		lost := &cluster.NoLeaderError{Advice: cluster.Finding{Cause: "quorum lost: 1 of 3 voters answer (no answer from cp-2, cp-3)"}}
 		whileQuorum := func(ctx context.Context) (context.Context, context.CancelFunc) {
 			ctx, cancel := context.WithCancelCause(ctx)
 			timer := time.AfterFunc(time.Second, func() { cancel(lost) })

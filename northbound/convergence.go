@@ -46,6 +46,9 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 	in := s.diagnosisInput(view)
 	in.ReplicaWarnings, in.WaitIndex = s.replicaWarnings(), request.GetWaitIndex()
 	report := diagnose.Fleet(in)
+	if outOfDate := s.checkStaleRead(ctx); outOfDate != nil {
+		report.Findings = slices.Insert(report.Findings, 0, outOfDate)
+	}
 	response := &slimcppb.ConvergenceResponse{
 		Converged: report.Converged(), Busy: nilIfZero(report.OnlyRoutineWorkPending()), Index: view.Index(), WaitIndex: nilIfZero(report.WaitIndex),
 		Nodes: report.Nodes, ConnectedNodes: report.ConnectedNodes, DepartedNodes: report.DepartedNodes, HeldNodes: nilIfZero(report.NodesWithSidecar),

@@ -47,6 +47,8 @@ type Options struct {
 	// WhileQuorum returns a context that also ends, with the reason as its cause, when no leader can be
 	// elected. If it is nil, a lost quorum is never detected.
 	WhileQuorum func(context.Context) (context.Context, context.CancelFunc)
+	// HearsLeader reports whether the replica is in contact with a leader. If it is nil, it always is.
+	HearsLeader func() bool
 	// Notes returns warnings about this replica, to be shown beside the cluster's status. It may be nil.
 	Notes func() []string
 	// Provisional returns the full ids of the nodes that are connected to this replica, but whose
@@ -102,6 +104,7 @@ type Service struct {
 	nodes                NodeLister
 	cluster              Cluster
 	whileQuorum          func(context.Context) (context.Context, context.CancelFunc)
+	hearsLeader          func() bool
 	replicaWarnings      func() []string
 	listUncommittedNodes func() []string
 	sidecarReportOf      func(fsm.SessionName) *slimcppb.SidecarReport
@@ -136,6 +139,7 @@ func NewService(options Options) *Service {
 		nodes:                options.Nodes,
 		cluster:              options.Cluster,
 		whileQuorum:          options.WhileQuorum,
+		hearsLeader:          options.HearsLeader,
 		replicaWarnings:      options.Notes,
 		listUncommittedNodes: options.Provisional,
 		sidecarReportOf:      options.Sidecars,

@@ -59,6 +59,7 @@ func (s *Server) listen() (*grpcServers, error) {
 		Nodes:             s.reconciler,
 		Cluster:           operatedReplica{Replica: s.replica, server: s},
 		WhileQuorum:       s.replica.WhileQuorum,
+		HearsLeader:       s.replica.HearsLeader,
 		Notes:             s.statusNotes,
 		Provisional:       s.nodeService.Provisional,
 		Sidecars:          s.roster.Report,

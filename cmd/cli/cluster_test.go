@@ -41,18 +41,21 @@ func (s *stub) ClusterStatus(ctx context.Context, request *slimcppb.ClusterStatu
 		Replicas: []*slimcppb.ReplicaStatus{
 			{
 				ReplicaId: "cp-1-0a1b2c3d", Name: "cp-1", Address: "cp-1.example:50053", Role: slimcppb.ReplicaRole_REPLICA_ROLE_LEADER,
+				Contact: slimcppb.Contact_CONTACT_ANSWERS, Health: "healthy",
 				Healthy: true, Ready: new(true), AppliedIndex: 120, Version: "v1", Schema: 1, Sessions: 12,
 			},
 			{
 				ReplicaId: "cp-2-00000002", Name: "cp-2", Address: "cp-2.example:50053", Role: slimcppb.ReplicaRole_REPLICA_ROLE_VOTER,
+				Contact: slimcppb.Contact_CONTACT_ANSWERS, Health: "healthy",
 				Healthy: true, Ready: new(true), AppliedIndex: 119, Lag: 1, LastContactMs: proto.Int64(40), Version: "v1", Schema: 1,
 			},
 			{
 				ReplicaId: "cp-3-00000003", Name: "cp-3", Address: "cp-3.example:50053", Role: slimcppb.ReplicaRole_REPLICA_ROLE_VOTER,
-				Problem: "cannot be reached: no connection to cp-3.example:50053",
+				Contact: slimcppb.Contact_CONTACT_SILENT, Health: "unreachable", Problem: "cannot be reached: no connection to cp-3.example:50053",
 			},
 			{
 				ReplicaId: "cp-4-00000004", Name: "cp-4", Address: "cp-4.example:50053", Role: slimcppb.ReplicaRole_REPLICA_ROLE_DEMOTED,
+				Contact: slimcppb.Contact_CONTACT_ANSWERS, Health: "healthy",
 				Healthy: true, Ready: new(true), AppliedIndex: 120, LastContactMs: proto.Int64(1500), Version: "v2", Schema: 2,
 			},
 		},
@@ -186,58 +189,41 @@ func TestClusterStatusOfANonMember(t *testing.T) {
 	}
 }
 
-// aloneStatus is the answer of the last of three voters.
+// aloneStatus is the answer of the last of three voters, as version 0.10.0 gives it: without contacts or advice.
 func aloneStatus() *slimcppb.ClusterStatusResponse {
+	const voter = slimcppb.ReplicaRole_REPLICA_ROLE_VOTER
 	return &slimcppb.ClusterStatusResponse{
-		ClusterId: "c1", ReplicaId: "cp-2-00000002", LeaderId: "cp-1-0a1b2c3d", Term: 3, Index: 119, Schema: 1,
+		ClusterId: "c1", ReplicaId: "cp-2-00000002", QuorumLost: true, Term: 3, Index: 119, Schema: 1,
 		Notes: []string{"another note"},
 		Replicas: []*slimcppb.ReplicaStatus{
-			{ReplicaId: "cp-1-0a1b2c3d", Name: "cp-1", Role: slimcppb.ReplicaRole_REPLICA_ROLE_LEADER, Problem: "cannot be reached"},
+			{ReplicaId: "cp-1-0a1b2c3d", Name: "cp-1", Role: voter, Health: "unreachable", Problem: "cannot be reached"},
 			{
-				ReplicaId: "cp-2-00000002", Name: "cp-2", Role: slimcppb.ReplicaRole_REPLICA_ROLE_VOTER, AppliedIndex: 119,
+				ReplicaId: "cp-2-00000002", Name: "cp-2", Role: voter, Health: "unhealthy", AppliedIndex: 119,
 				Problem: "it last heard from a leader 5s ago", LastContactMs: proto.Int64(5000), Version: "v1", Schema: 1,
 			},
-			{ReplicaId: "cp-3-00000003", Name: "cp-3", Role: slimcppb.ReplicaRole_REPLICA_ROLE_VOTER, Problem: "cannot be reached"},
+			{ReplicaId: "cp-3-00000003", Name: "cp-3", Role: voter, Health: "unreachable", Problem: "cannot be reached"},
 		},
 	}
 }
 
-// TestQuorumLost: it is said, and nobody who does not answer leads or has figures.
+// TestQuorumLost: it is said, and nobody who does not answer has figures.
 func TestQuorumLost(t *testing.T) {
 	isolate(t)
-	address := serve(t, &stub{alone: true})
-	got := run(t, Options{}, "cluster", "status", "--server", address)
+	got := run(t, Options{}, "cluster", "status", "--server", serve(t, &stub{alone: true}))
 	if got.Code != exit.Done || got.Stderr != "" {
 		t.Errorf("exit code %d: %s", got.Code, got.Stderr)
 	}
 	compareGolden(t, filepath.Join("testdata", "slim-cp", "cluster-status-alone.txt"), got.Stdout)
-	got = run(t, Options{}, "cluster", "status", "-o", "json", "--server", address)
-	if !strings.Contains(got.Stdout, "quorum lost") || strings.Contains(got.Stdout, "LEADER") {
-		t.Errorf("the document is\n%s", got.Stdout)
-	}
 }
 
-// TestSlowMembersAreNoLostQuorum: a member may take longer to say how it is doing than
-// the replica asked waits. While that one leads, or hears its leader, there is a quorum.
-func TestSlowMembersAreNoLostQuorum(t *testing.T) {
-	slow := func(asked string) *slimcppb.ClusterStatusResponse {
-		answer := aloneStatus()
-		answer.ReplicaId = asked
-		for _, replica := range answer.GetReplicas() {
-			if replica.GetReplicaId() == asked {
-				replica.Healthy, replica.Problem, replica.Schema, replica.LastContactMs = true, "", 1, nil
-			} else {
-				replica.Schema, replica.Problem = 0, "cannot be reached: context deadline exceeded"
-			}
-		}
-		return answer
-	}
-	for _, asked := range []string{"cp-1-0a1b2c3d", "cp-2-00000002"} {
-		isolate(t)
-		got := run(t, Options{}, "cluster", "status", "-o", "json", "--server", serve(t, &stub{slow: slow(asked)}))
-		if got.Code != exit.Done || strings.Contains(got.Stdout, "quorum lost") || !strings.Contains(got.Stdout, "LEADER") {
-			t.Errorf("%s was asked: exit code %d:\n%s", asked, got.Code, got.Stdout)
-		}
+// TestClusterStatusDoesNotCountTheVoters: the replica knows more than who has answered, such as who refuses it.
+func TestClusterStatusDoesNotCountTheVoters(t *testing.T) {
+	isolate(t)
+	answer := aloneStatus()
+	answer.QuorumLost = false
+	got := run(t, Options{}, "cluster", "status", "--server", serve(t, &stub{slow: answer}))
+	if got.Code != exit.Done || strings.Contains(got.Stdout, "quorum") {
+		t.Errorf("exit code %d:\n%s", got.Code, got.Stdout)
 	}
 }
 

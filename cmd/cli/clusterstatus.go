@@ -63,7 +63,6 @@ func (s *clusterCheck) run(command *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	rows.CompleteCluster(answer)
 	if s.printer.Format.IsHumanReadable() || s.printer.Format == output.Name {
 		err = s.printer.List(command, clusterListing(s.printer, answer), output.ListOptions{})
 	} else {
@@ -134,6 +133,8 @@ func clusterHeading(printer *output.Printer, answer *slimcppb.ClusterStatusRespo
 	}
 	leader := "leader: " + replicaLabel(printer, answer.GetLeaderId())
 	switch at := slices.IndexFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetReplicaId() == answer.GetLeaderId() }); {
+	case answer.GetQuorumLost() && answer.GetAdvice() == nil: // A replica of 0.10.0 has no note that says so.
+		leader = "no leader, quorum lost"
 	case answer.GetLeaderId() == "":
 		leader = "no leader"
 	case at >= 0 && !rows.HasAnswered(answer.GetReplicas()[at]):

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
-	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
@@ -40,7 +38,7 @@ func threeReplicas(change func(*slimcppb.ClusterStatusResponse)) *slimcppb.Clust
 			role = slimcppb.ReplicaRole_REPLICA_ROLE_LEADER
 		}
 		answer.Replicas = append(answer.Replicas, &slimcppb.ReplicaStatus{
-			ReplicaId: name + "-1", Name: name, Role: role, Healthy: true, Ready: &ready, Schema: 2,
+			ReplicaId: name + "-1", Name: name, Role: role, Healthy: true, Health: "healthy", Ready: &ready, Schema: 2,
 		})
 	}
 	change(answer)
@@ -178,7 +176,7 @@ func TestClusterStatusPutsReasonsBelowTheTable(t *testing.T) {
 	reason := "cannot be reached: " + strings.Repeat("connection refused; ", 12) + "\x1b[2J"
 	address := serve(t, &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) {
 		return threeReplicas(func(a *slimcppb.ClusterStatusResponse) {
-			a.Replicas[2] = &slimcppb.ReplicaStatus{ReplicaId: "cp-3-1", Name: "cp-3", Problem: reason, Reason: slimcppb.Reason_REASON_REPLICA_UNREACHABLE.Enum()}
+			a.Replicas[2] = &slimcppb.ReplicaStatus{ReplicaId: "cp-3-1", Name: "cp-3", Health: "unreachable", Problem: reason, Reason: slimcppb.Reason_REASON_REPLICA_UNREACHABLE.Enum()}
 			a.Replicas[0], a.Replicas[2] = a.Replicas[2], a.Replicas[0]
 		}), nil
 	}})
@@ -228,20 +226,6 @@ func TestAnOutdatedReplicaDoesNotAdviseToFinalize(t *testing.T) {
 		said := run(t, Options{}, "cluster", "status", "--server", address).Stdout
 		if !strings.Contains(said, "leader: cp-1") || strings.Contains(said, "finalize-upgrade") {
 			t.Errorf("a replica that %s says:\n%s", name, said)
-		}
-	}
-}
-
-func TestAMajorityWithoutDisksIsToldToKeepRunning(t *testing.T) {
-	for failed, isTold := range map[int]bool{1: false, 2: true} {
-		answer := threeReplicas(func(a *slimcppb.ClusterStatusResponse) {
-			a.LeaderId = ""
-			for _, replica := range a.Replicas[:failed] {
-				replica.Reason = slimcppb.Reason_REASON_REPLICA_DISK_FAILED.Enum()
-			}
-		})
-		if rows.CompleteCluster(answer); strings.Contains(fmt.Sprint(answer.GetNotes()), "stop no replica") != isTold {
-			t.Errorf("with %d failed disks the notes are %q", failed, answer.GetNotes())
 		}
 	}
 }

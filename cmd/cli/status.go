@@ -48,6 +48,7 @@ func statusCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 			"It has departed once slim-cp has stopped waiting for it: its names are withdrawn, and its links move to another node or wait for one.\n\n" +
 			"Nodes that departed are listed for sessions.node_retention; with --expect-all the fleet is not converged while there are any. " +
 			"An empty fleet is converged, so a script that has just started nodes names them by --expect-nodes or --expect-groups.\n\n" +
+			"With --stale the fleet is not converged while the replica hears no leader, since its state may be out of date.\n\n" +
 			"Exit codes: 0 all is converged, 1 no answer, 2 usage, 4 not converged, or messages are lost or at risk.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return s.run(command) },

@@ -17,7 +17,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound"
-	"github.com/slim-cp/slim-cp/northbound/rows"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -89,11 +88,7 @@ func (api *API) tableQuery(fill func(*table)) query {
 }
 
 func (api *API) cluster(ctx context.Context, _ url.Values) (any, error) {
-	response, err := api.service.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
-	if err == nil {
-		rows.CompleteCluster(response)
-	}
-	return response, err
+	return api.service.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
 }
 
 func (api *API) status(ctx context.Context, arguments url.Values) (any, error) {

@@ -32,6 +32,11 @@ const (
 	helpLimit     = "a-limit-is-reached"
 	helpReplica   = "a-replica-is-down"
 	helpNotReady  = "a-replica-is-not-ready"
+	helpNoLeader  = "there-is-no-leader"
+	helpQuorum    = "the-quorum-is-lost"
+	helpOutdated  = "a-replica-is-outdated"
+	helpFenced    = "a-replica-is-fenced"
+	helpDamaged   = "a-replicas-files-are-damaged"
 	helpExpiry    = "a-certificate-expires"
 	helpOthers    = "reasons"
 )
@@ -276,12 +281,19 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 		remedy:      "list the nodes of the group under peers in each node's file, and restart them",
 	},
 
+	// The following reasons are the advice of a replica that hears no leader, which brings its own remedy.
+	slimcppb.Reason_REASON_NO_LEADER:        {helpSection: helpNoLeader, remedy: `ask another replica; "slim-cp cluster status" says more`},
+	slimcppb.Reason_REASON_QUORUM_LOST:      {helpSection: helpQuorum},
+	slimcppb.Reason_REASON_REPLICA_CUT_OFF:  {helpSection: helpNotReady},
+	slimcppb.Reason_REASON_REPLICA_OUTDATED: {helpSection: helpOutdated},
+	slimcppb.Reason_REASON_REPLICA_FENCED:   {helpSection: helpFenced},
+
 	// The following reasons occur only in "cluster status", which queries the replicas instead of
 	// reading the state.
 	slimcppb.Reason_REASON_REPLICA_UNREACHABLE: {helpSection: helpReplica},
 	slimcppb.Reason_REASON_REPLICA_STOPPING:    {helpSection: helpReplica},
 	slimcppb.Reason_REASON_REPLICA_CORRUPT:     {helpSection: helpNotReady},
-	slimcppb.Reason_REASON_REPLICA_DISK_FAILED: {helpSection: helpNotReady},
+	slimcppb.Reason_REASON_REPLICA_DISK_FAILED: {helpSection: helpDamaged},
 	slimcppb.Reason_REASON_REPLICA_UNHEALTHY:   {helpSection: helpNotReady},
 }
 

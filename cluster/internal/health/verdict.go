@@ -3,7 +3,6 @@ package health
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -95,28 +94,4 @@ func (o Observer) findOtherProblem(m *Status) string {
 // no earlier polls.
 func (o Observer) logIsStalled(m *Status) bool {
 	return m.LastIndex < o.LastIndex && m.LastWrite > maxStall && o.EntryAge(m.LastIndex+1) > maxStall
-}
-
-// FailureTolerance returns how many more voters may fail, and whether the quorum is already lost.
-// leaderID is the leader that this replica knows, or "".
-func FailureTolerance(members []Status, leaderID string) (more int, lost bool) {
-	voters, answering := CountVoters(members, func(m Status) bool { return m.Contact != Silent })
-	_, good := CountVoters(members, func(m Status) bool { return m.Healthy && m.Ready })
-	needed := voters/2 + 1
-	if slices.ContainsFunc(members, func(m Status) bool { return m.Leader && m.Healthy }) {
-		more = max(0, good-needed)
-	}
-	return more, voters > 0 && leaderID == "" && answering < needed
-}
-
-// LeaderReportedByMembers returns the leader that the member with the newest term reports, ignoring
-// members that are out of service. It returns "" if none reports a leader.
-func LeaderReportedByMembers(members []Status) (id string) {
-	var term uint64
-	for _, member := range members {
-		if member.Corruption == "" && member.LeaderID != "" && member.Term > term {
-			id, term = member.LeaderID, member.Term
-		}
-	}
-	return id
 }

@@ -9,7 +9,16 @@ import { backupProblems } from "./upkeep.js";
 
 /** @import { Status } from "./findings.js" */
 /** @import { Replica } from "./upkeep.js" */
-/** @typedef {{clusterId: string, replicaId: string, leaderId: string, quorumLost: boolean, replicas: Replica[]}} Cluster */
+/** @typedef {{reason: string, cause: string, remedy: string, help: string}} Finding */
+/**
+ * @typedef {object} Cluster
+ * @property {string} clusterId
+ * @property {string} replicaId
+ * @property {string} leaderId
+ * @property {boolean} quorumLost
+ * @property {Replica[]} replicas
+ * @property {Finding | null} [advice] says why the replica that answers hears no leader
+ */
 
 let heading = "", fleetColour = "", fleetWords = "";
 // replicaWords name the replicas that are not healthy.
@@ -47,19 +56,19 @@ function doubtOf({ clusterId, replicaId, leaderId, quorumLost, replicas }) {
 
 /** @param {Cluster} status */
 function showCluster(status) {
-  const { clusterId, quorumLost, replicas } = status, words = doubtOf(status), leads = !words || words === "not up to date";
+  const { clusterId, advice, replicas } = status, words = doubtOf(status), leads = !words || words === "not up to date";
   const ill = replicas.filter(({ healthy }) => !healthy), healthy = replicas.length - ill.length;
   replicaWords = ill.map(({ name, health }) => `${escaped(name)} ${health}`).join(", ");
   setDoubt("cluster", words);
   replace(document.querySelector("#cluster-health"), link("cluster", {}, leads
     ? badge(ill.length === 0 ? "good" : "waiting", `${healthy} of ${replicas.length} replicas healthy`)
     : badge("bad", words)));
-  if (leads) report("leader", words && "This replica is not up to date, so what it shows may be wrong.", helpLink("#a-replica-is-not-ready"));
+  if (leads) report("leader", words && "This replica is not up to date, so what it shows may be wrong.", helpLink(advice?.help ?? "#a-replica-is-not-ready"));
   else {
     report("leader", clusterId
       ? "This replica has no leader. What it shows may be out of date, or incomplete."
       : "This replica is not a member of a cluster. Run “slim-cp cluster init” or “slim-cp cluster join”.",
-    helpLink(quorumLost ? "#the-quorum-is-lost" : "#there-is-no-leader"));
+    helpLink(advice?.help ?? "#there-is-no-leader"));
   }
   report("replicas", leads && ill.length > 0 && `Not all replicas are healthy: ${replicaWords}.`, helpLink("#a-replica-is-down"), "waiting");
   report("backups", leads && backupProblems(replicas).join(" "), helpLink("#backups-fail"), "waiting");

@@ -86,6 +86,11 @@ const (
 	Reason_REASON_REPLICAS_UNREACHED      Reason = 83 // a sidecar reaches only one of several replicas
 	Reason_REASON_SHARED_IDENTITY         Reason = 84 // two instances of an application have one identity, and so one id
 	Reason_REASON_REPLICA_FAILED          Reason = 85 // a replica is down or out of service
+	Reason_REASON_NO_LEADER               Reason = 90 // the replica that answers knows no leader
+	Reason_REASON_QUORUM_LOST             Reason = 91 // too few voters answer to elect a leader
+	Reason_REASON_REPLICA_CUT_OFF         Reason = 92 // a replica hears no leader, although another member does
+	Reason_REASON_REPLICA_OUTDATED        Reason = 93 // other members refuse a replica's membership key
+	Reason_REASON_REPLICA_FENCED          Reason = 94 // a replica takes no part, since its log conflicts with the others'
 )
 
 // Enum value maps for Reason.
@@ -150,6 +155,11 @@ var (
 		83: "REASON_REPLICAS_UNREACHED",
 		84: "REASON_SHARED_IDENTITY",
 		85: "REASON_REPLICA_FAILED",
+		90: "REASON_NO_LEADER",
+		91: "REASON_QUORUM_LOST",
+		92: "REASON_REPLICA_CUT_OFF",
+		93: "REASON_REPLICA_OUTDATED",
+		94: "REASON_REPLICA_FENCED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":             0,
@@ -211,6 +221,11 @@ var (
 		"REASON_REPLICAS_UNREACHED":      83,
 		"REASON_SHARED_IDENTITY":         84,
 		"REASON_REPLICA_FAILED":          85,
+		"REASON_NO_LEADER":               90,
+		"REASON_QUORUM_LOST":             91,
+		"REASON_REPLICA_CUT_OFF":         92,
+		"REASON_REPLICA_OUTDATED":        93,
+		"REASON_REPLICA_FENCED":          94,
 	}
 )
 
@@ -1992,12 +2007,15 @@ type ClusterStatusResponse struct {
 	Notes []string `protobuf:"bytes,10,rep,name=notes,proto3" json:"notes,omitempty"`
 	// True if the leader has begun its work, as far as the answering replica knows.
 	LeaderWorks bool `protobuf:"varint,11,opt,name=leader_works,json=leaderWorks,proto3" json:"leader_works,omitempty"`
-	// True if the answering replica knows no leader and reaches less than a quorum of voters, so that
-	// no change is possible.
+	// True if no change is possible: the answering replica reaches less than a quorum of voters, none of
+	// which refuses it, and no member that it reaches has a leader.
 	QuorumLost bool `protobuf:"varint,12,opt,name=quorum_lost,json=quorumLost,proto3" json:"quorum_lost,omitempty"`
 	// What a replica that is not a member waits for, in plain words. Absent if it waits for Init or
 	// Join, or if an older version answers.
-	Waiting       *string `protobuf:"bytes,13,opt,name=waiting,proto3,oneof" json:"waiting,omitempty"`
+	Waiting *string `protobuf:"bytes,13,opt,name=waiting,proto3,oneof" json:"waiting,omitempty"`
+	// Why the answering member hears no leader, and what to do. Its text is the first of the notes. Absent
+	// if it hears one, or if an older version answers.
+	Advice        *Finding `protobuf:"bytes,14,opt,name=advice,proto3,oneof" json:"advice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2121,6 +2139,13 @@ func (x *ClusterStatusResponse) GetWaiting() string {
 		return *x.Waiting
 	}
 	return ""
+}
+
+func (x *ClusterStatusResponse) GetAdvice() *Finding {
+	if x != nil {
+		return x.Advice
+	}
+	return nil
 }
 
 type ReplicaStatus struct {
@@ -3949,7 +3974,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04keys\x18\x05 \x03(\v2\x14.slimcp.v1.KeyChangeR\x04keys\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x1c\n" +
 	"\tsummaries\x18\a \x03(\tR\tsummaries\"\x16\n" +
-	"\x14ClusterStatusRequest\"\xbc\x03\n" +
+	"\x14ClusterStatusRequest\"\xf8\x03\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1d\n" +
@@ -3969,9 +3994,11 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\fleader_works\x18\v \x01(\bR\vleaderWorks\x12\x1f\n" +
 	"\vquorum_lost\x18\f \x01(\bR\n" +
 	"quorumLost\x12\x1d\n" +
-	"\awaiting\x18\r \x01(\tH\x00R\awaiting\x88\x01\x01B\n" +
+	"\awaiting\x18\r \x01(\tH\x00R\awaiting\x88\x01\x01\x12/\n" +
+	"\x06advice\x18\x0e \x01(\v2\x12.slimcp.v1.FindingH\x01R\x06advice\x88\x01\x01B\n" +
 	"\n" +
-	"\b_waiting\"\xd4\a\n" +
+	"\b_waitingB\t\n" +
+	"\a_advice\"\xd4\a\n" +
 	"\rReplicaStatus\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x12\n" +
@@ -4093,7 +4120,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xd3\f\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xd5\r\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -4154,7 +4181,12 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x14REASON_HUB_HELD_DOWN\x10R\x12\x1d\n" +
 	"\x19REASON_REPLICAS_UNREACHED\x10S\x12\x1a\n" +
 	"\x16REASON_SHARED_IDENTITY\x10T\x12\x19\n" +
-	"\x15REASON_REPLICA_FAILED\x10U*\x9c\x01\n" +
+	"\x15REASON_REPLICA_FAILED\x10U\x12\x14\n" +
+	"\x10REASON_NO_LEADER\x10Z\x12\x16\n" +
+	"\x12REASON_QUORUM_LOST\x10[\x12\x1a\n" +
+	"\x16REASON_REPLICA_CUT_OFF\x10\\\x12\x1b\n" +
+	"\x17REASON_REPLICA_OUTDATED\x10]\x12\x19\n" +
+	"\x15REASON_REPLICA_FENCED\x10^*\x9c\x01\n" +
 	"\vSubjectKind\x12\x16\n" +
 	"\x12SUBJECT_KIND_FLEET\x10\x00\x12\x16\n" +
 	"\x12SUBJECT_KIND_GROUP\x10\x01\x12\x15\n" +
@@ -4307,63 +4339,64 @@ var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	57, // 25: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
 	19, // 26: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
 	26, // 27: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
-	3,  // 28: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	59, // 29: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
-	0,  // 30: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
-	27, // 31: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
-	60, // 32: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
-	61, // 33: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
-	4,  // 34: slimcp.v1.ReplicaStatus.contact:type_name -> slimcp.v1.Contact
-	3,  // 35: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	48, // 36: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	47, // 37: slimcp.v1.SnapshotInfo.replaced:type_name -> slimcp.v1.ReplacedState
-	46, // 38: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	52, // 39: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	46, // 40: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	62, // 41: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	5,  // 42: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	6,  // 43: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	15, // 44: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	17, // 45: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	22, // 46: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	20, // 47: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
-	24, // 48: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	28, // 49: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	30, // 50: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	32, // 51: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	34, // 52: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	36, // 53: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	38, // 54: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	40, // 55: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	42, // 56: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	44, // 57: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	54, // 58: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	49, // 59: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	51, // 60: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	8,  // 61: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	8,  // 62: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	16, // 63: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	18, // 64: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	23, // 65: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	21, // 66: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
-	25, // 67: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	29, // 68: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	31, // 69: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	33, // 70: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	35, // 71: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	37, // 72: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	39, // 73: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	41, // 74: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	43, // 75: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	45, // 76: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	55, // 77: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	50, // 78: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	53, // 79: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	61, // [61:80] is the sub-list for method output_type
-	42, // [42:61] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	12, // 28: slimcp.v1.ClusterStatusResponse.advice:type_name -> slimcp.v1.Finding
+	3,  // 29: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
+	59, // 30: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	0,  // 31: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
+	27, // 32: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
+	60, // 33: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
+	61, // 34: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
+	4,  // 35: slimcp.v1.ReplicaStatus.contact:type_name -> slimcp.v1.Contact
+	3,  // 36: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	48, // 37: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	47, // 38: slimcp.v1.SnapshotInfo.replaced:type_name -> slimcp.v1.ReplacedState
+	46, // 39: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	52, // 40: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	46, // 41: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	62, // 42: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	5,  // 43: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	6,  // 44: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	15, // 45: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	17, // 46: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	22, // 47: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	20, // 48: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	24, // 49: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	28, // 50: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	30, // 51: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	32, // 52: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	34, // 53: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	36, // 54: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	38, // 55: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	40, // 56: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	42, // 57: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	44, // 58: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	54, // 59: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	49, // 60: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	51, // 61: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	8,  // 62: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	8,  // 63: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	16, // 64: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	18, // 65: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	23, // 66: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	21, // 67: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	25, // 68: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	29, // 69: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	31, // 70: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	33, // 71: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	35, // 72: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	37, // 73: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	39, // 74: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	41, // 75: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	43, // 76: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	45, // 77: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	55, // 78: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	50, // 79: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	53, // 80: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	62, // [62:81] is the sub-list for method output_type
+	43, // [43:62] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }

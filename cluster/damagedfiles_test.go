@@ -226,7 +226,7 @@ func TestASnapshotThatCannotBeReplacedIsInTheStatus(t *testing.T) {
 		options := cluster.Options{DataDir: t.TempDir()}
 		replica, snapshots := start(t, options), filepath.Join(options.DataDir, "snapshots")
 		restoreOwnState(t, replica)
-		noted := func() bool { return strings.Contains(fmt.Sprint(ownStatus(t, replica).Notes), "damaged snapshot") }
+		noted := func() bool { return strings.Contains(fmt.Sprint(ownStatus(t, replica).Findings), "damaged snapshot") }
 		must.Succeed(t, errors.Join(os.RemoveAll(snapshots), os.WriteFile(snapshots, nil, 0o600)))
 		if bubble.PassAndSettle(repairTime); !noted() {
 			t.Error("the status has no note")

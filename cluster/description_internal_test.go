@@ -17,18 +17,22 @@ func TestDescriptionsAreBounded(t *testing.T) {
 	description := &slimcppb.ReplicaDescription{ReplicaId: "b-00000001", Problem: long, Corruption: long, DiskProblem: long}
 	description.FirstCertificate = &slimcppb.CertificateExpiry{Listener: long, Subject: long}
 	for range 1000 {
+		description.Findings = append(description.Findings, &slimcppb.Finding{Cause: long, Remedy: long})
 		description.Hashes = append(description.Hashes, &slimcppb.StateHash{Hash: make([]byte, 32)})
 	}
 	description.Hashes = append(description.Hashes, &slimcppb.StateHash{Hash: make([]byte, 1<<20)})
 	shortenDescription(description)
 	member := health.FromDescription(Member{ReplicaID: "b-00000001"}, description)
-	for _, text := range []string{member.ReportedProblem, member.Corruption, member.DiskProblem, member.FirstCertificate.Listener, member.FirstCertificate.Subject} {
+	for _, text := range []string{
+		member.ReportedProblem, member.Corruption, member.DiskProblem, member.FirstCertificate.Listener, member.FirstCertificate.Subject,
+		member.Findings[0].Cause, member.Findings[0].Remedy,
+	} {
 		if len(text) > 3000 || strings.Contains(text, "\x1b") {
 			t.Errorf("%d bytes are kept: %.20q", len(text), text)
 		}
 	}
-	if len(member.Hashes) != keptCheckpoints-1 {
-		t.Errorf("%d hashes are kept", len(member.Hashes))
+	if len(member.Hashes) != keptCheckpoints-1 || len(member.Findings) != maxListEntries {
+		t.Errorf("%d hashes and %d findings are kept", len(member.Hashes), len(member.Findings))
 	}
 	for _, d := range []*slimcppb.ReplicaDescription{{Version: long}, {Advertise: "a:1\n"}, {LeaderId: long}, {ClusterId: "\x1b"}, {BootId: long}, {ReplicaId: long}} {
 		if err := checkDescription(d); err == nil || len(err.Error()) > 3000 {

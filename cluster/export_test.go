@@ -189,3 +189,6 @@ func (r *Replica) Fence(reason string) { r.dir.Fence(reason) }
 
 // DoubtVoters tells the replica that another one misses some voters.
 func (r *Replica) DoubtVoters(ids ...string) { r.dials.doubt(ids) }
+
+// Notes returns the texts of the replica's findings.
+func (r *Replica) Notes() []string { return r.describe().GetNotes() }

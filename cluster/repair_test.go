@@ -197,14 +197,14 @@ func TestARepairStaysVisibleUntilItsFolderIsDeleted(t *testing.T) {
 		c := e.start("c")
 		e.waitVoters("a", "b", "c")
 		note := func() string {
-			return strings.Join(memberOf(t, e.replicas["a"].Status(t.Context()), c.ReplicaID()).Notes, "")
+			return fmt.Sprint(memberOf(t, e.replicas["a"].Status(t.Context()), c.ReplicaID()).Findings)
 		}
 		if !strings.Contains(note(), filepath.Base(folder)) || !strings.Contains(note(), "identity.json is damaged") {
 			t.Errorf("the note is %q", note())
 		}
 		before := scrape.Collect(t, c.Collectors()...)
 		must.Succeed(t, os.RemoveAll(folder))
-		if bubble.PassAndSettle(repairTime); note() != "" {
+		if bubble.PassAndSettle(repairTime); note() != "[]" {
 			t.Errorf("without the folder the note is %q", note())
 		}
 		scrape.WantFall(t, "slimcp_cluster_self_repairs", before, scrape.Collect(t, c.Collectors()...))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
 	"time"
 
@@ -64,22 +63,13 @@ func (s *Service) ClusterStatus(ctx context.Context, _ *slimcppb.ClusterStatusRe
 	response := &slimcppb.ClusterStatusResponse{
 		ClusterId: seen.ClusterID, ReplicaId: seen.ReplicaID, LeaderId: seen.LeaderID, Term: seen.Term,
 		Generation: seen.Generation, Index: seen.Index, Schema: seen.Schema,
-		FailureTolerance: uint32(seen.FailureTolerance), Notes: s.replicaWarnings(), LeaderWorks: seen.LeaderWorks,
+		FailureTolerance: uint32(seen.FailureTolerance), LeaderWorks: seen.LeaderWorks,
 		QuorumLost: seen.QuorumLost, Waiting: nilIfZero(seen.Waiting),
-	}
-	if seen.Advice != nil {
-		advice := clusterFinding(*seen.Advice)
-		response.Advice, response.Notes = advice.Proto(), slices.Insert(response.Notes, 0, advice.Text())
 	}
 	for _, member := range seen.Members {
 		response.Replicas = append(response.Replicas, replicaStatus(member, seen.LeaderID))
-		if member.ReplicaID != seen.ReplicaID { // this replica's own warnings are already in response.Notes
-			for _, note := range member.Notes {
-				response.Notes = append(response.Notes, member.ReplicaID+": "+note)
-			}
-		}
 	}
-	response.Notes = append(response.Notes, roleMismatchWarnings(seen.Members)...)
+	s.addClusterFindings(response, seen)
 	return response, nil
 }
 

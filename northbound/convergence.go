@@ -44,7 +44,7 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 		return nil, err
 	}
 	in := s.diagnosisInput(view)
-	in.ReplicaWarnings, in.WaitIndex = s.replicaWarnings(), request.GetWaitIndex()
+	in.ReplicaWarnings, in.WaitIndex = s.ownFindings(), request.GetWaitIndex()
 	report := diagnose.Fleet(in)
 	if outOfDate := s.checkStaleRead(ctx); outOfDate != nil {
 		report.Findings = slices.Insert(report.Findings, 0, outOfDate)

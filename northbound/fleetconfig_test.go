@@ -181,9 +181,12 @@ func (l *lagging) View() *fsm.View { return l.old }
 func TestStatusShowsNotes(t *testing.T) {
 	f := newFleet(t)
 	options := f.options()
-	options.Notes = func() []string { return []string{"pending: a file"} }
+	options.Cluster = &member{id: leaderID, leads: true}
+	options.Findings = func() []cluster.Finding {
+		return cluster.FindingsOf(slimcppb.Reason_REASON_FILE_NOT_IN_EFFECT, "pending: a file")
+	}
 	answer, err := dial(t, options).Convergence(t.Context(), &slimcppb.ConvergenceRequest{})
-	if err != nil || !answer.GetConverged() || len(answer.GetWarnings()) != 1 || answer.GetWarnings()[0] != "pending: a file" {
+	if err != nil || !answer.GetConverged() || len(answer.GetWarnings()) != 1 || answer.GetWarnings()[0] != leaderID+": pending: a file" {
 		t.Errorf("%v, %v", answer, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/cluster/keyring"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/network/budget"
@@ -49,8 +50,8 @@ type Options struct {
 	WhileQuorum func(context.Context) (context.Context, context.CancelFunc)
 	// HearsLeader reports whether the replica is in contact with a leader. If it is nil, it always is.
 	HearsLeader func() bool
-	// Notes returns warnings about this replica, to be shown beside the cluster's status. It may be nil.
-	Notes func() []string
+	// Findings returns warnings about this replica, to be shown beside the cluster's status. It may be nil.
+	Findings func() []cluster.Finding
 	// Provisional returns the full ids of the nodes that are connected to this replica, but whose
 	// registration is not in the replicated state yet (protocol S6). If it is nil, there are none.
 	Provisional func() []string
@@ -105,7 +106,7 @@ type Service struct {
 	cluster              Cluster
 	whileQuorum          func(context.Context) (context.Context, context.CancelFunc)
 	hearsLeader          func() bool
-	replicaWarnings      func() []string
+	replicaWarnings      func() []cluster.Finding
 	listUncommittedNodes func() []string
 	sidecarReportOf      func(fsm.SessionName) *slimcppb.SidecarReport
 	trafficReportOf      func(fsm.SessionName) *slimcppb.TrafficReport
@@ -140,7 +141,7 @@ func NewService(options Options) *Service {
 		cluster:              options.Cluster,
 		whileQuorum:          options.WhileQuorum,
 		hearsLeader:          options.HearsLeader,
-		replicaWarnings:      options.Notes,
+		replicaWarnings:      options.Findings,
 		listUncommittedNodes: options.Provisional,
 		sidecarReportOf:      options.Sidecars,
 		trafficReportOf:      options.Traffic,
@@ -166,9 +167,6 @@ func NewService(options Options) *Service {
 	}
 	if s.whileQuorum == nil {
 		s.whileQuorum = context.WithCancel
-	}
-	if s.replicaWarnings == nil {
-		s.replicaWarnings = func() []string { return nil }
 	}
 	s.auditLog = cmp.Or(options.Changes, s.logger.Named("audit"))
 	if s.now == nil {

@@ -20,11 +20,11 @@ cluster: {name: cp-1, data_dir: %q, endpoint: "127.0.0.1:%d", insecure: true,
 	r := startReloadable(t, first)
 	r.write(second)
 	r.checkRestart(time.Now())
-	if notes := r.certAndFileNotes(); len(notes) != 1 || !strings.Contains(notes[0], "cluster.snapshots.s3 has changed") {
+	if notes := r.certAndFileFindings(); len(notes) != 1 || !strings.Contains(notes[0].Cause, "cluster.snapshots.s3 has changed") {
 		t.Errorf("before the reload the notes are %q", notes)
 	}
 	r.reload(second)
-	if notes := r.certAndFileNotes(); len(notes) > 0 || r.backups.uploader.Settings().SecretAccessKey != "second-key" {
+	if notes := r.certAndFileFindings(); len(notes) > 0 || r.backups.uploader.Settings().SecretAccessKey != "second-key" {
 		t.Errorf("after the reload the notes are %q, or the first key is in use", notes)
 	}
 }

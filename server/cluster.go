@@ -162,6 +162,8 @@ func (s *Server) joinInstructions() string {
 func (s *Server) completeDescription(d *slimcppb.ReplicaDescription) {
 	d.Ready = new(d.GetReady() && s.Serving())
 	d.Sessions, d.Ports = uint64(s.nodeService.SessionCount()), s.portCounters()
-	d.Notes = append(d.Notes, s.certAndFileNotes()...)
+	for _, found := range s.certAndFileFindings() {
+		found.AddTo(d)
+	}
 	d.Roles, d.Snapshots, d.FirstCertificate = s.grantedRoleDigests(), s.backups.status(), s.certificates.firstToExpire()
 }

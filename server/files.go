@@ -41,13 +41,3 @@ func (s *Server) watchFiles(ctx context.Context) {
 		}
 	}
 }
-
-// certAndFileNotes returns the problems with this replica's certificates, files and disk. The status on the
-// other members shows them too.
-func (s *Server) certAndFileNotes() []string {
-	notes := append(s.certificates.statusNotes(), s.audit.statusNotes(time.Now())...)
-	if found := s.restartNotes.Load(); found != nil {
-		notes = append(notes, *found...)
-	}
-	return notes
-}

@@ -16,7 +16,7 @@ func TestStatusNamesAnAuditFileThatHangs(t *testing.T) {
 	s := serving(t, lone(t, fmt.Sprintf("audit: {denials_file: %q}", path)))
 	release := hung.File(t, path)
 	s.audit.denials.Info("denied")
-	noted := func() bool { return strings.Contains(strings.Join(s.statusNotes(), "\n"), "the audit file "+path) }
+	noted := func() bool { return strings.Contains(fmt.Sprint(s.findings()), "the audit file "+path) }
 	until(t, "the status names the file", noted)
 	release()
 	until(t, "the line is written, and the note gone", func() bool {

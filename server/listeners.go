@@ -60,7 +60,7 @@ func (s *Server) listen() (*grpcServers, error) {
 		Cluster:           operatedReplica{Replica: s.replica, server: s},
 		WhileQuorum:       s.replica.WhileQuorum,
 		HearsLeader:       s.replica.HearsLeader,
-		Notes:             s.statusNotes,
+		Findings:          s.findings,
 		Provisional:       s.nodeService.Provisional,
 		Sidecars:          s.roster.Report,
 		Traffic:           s.roster.Traffic,
@@ -182,20 +182,6 @@ func (s *grpcServers) southLacksCertificates() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !slices.ContainsFunc(s.south, func(each *grpcServer) bool { return !each.lacksCertificate })
-}
-
-// statusNotes returns this replica's warnings for operators, which are shown with the status of the cluster.
-func (s *Server) statusNotes() []string {
-	notes := []string{s.configPublisher.Note(), s.replica.Alarm(), s.replica.ClockNote()}
-	// Skip the note about encryption while the state is still empty, or is outdated because the replica
-	// is fenced. The note would wrongly suggest that the cluster needs an upgrade.
-	if view := s.store.View(); view.Index() > 0 && s.replica.Fenced() == "" {
-		notes = append(notes, s.keyring.Note(view))
-	}
-	for _, note := range append(s.replica.Notes(), s.certAndFileNotes()...) { // Prefix the replica id, as for other members: an operator has to find the machine.
-		notes = append(notes, s.replica.ReplicaID()+": "+note)
-	}
-	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 }
 
 func (s *Server) listenerOptions(settings config.Listener, security *auth.Security, clients *clientCertTracker) []grpc.ServerOption {

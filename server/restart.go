@@ -9,10 +9,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/internal/auth"
 	"github.com/slim-cp/slim-cp/internal/auth/login"
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/files/input"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/server/preflight"
 )
 
@@ -20,28 +22,32 @@ import (
 // replica has its keys in memory and its connections open, so a mistake would show only months later,
 // when the last good copy of a file may be gone.
 
-// checkRestart checks whether a restart would work with the files on the disk. It stores its notes for
+// checkRestart checks whether a restart would work with the files on the disk. It stores its findings for
 // the status, and logs the new ones. It must not be called concurrently.
 func (s *Server) checkRestart(now time.Time) {
 	file, err := s.settings, error(nil)
 	if s.options.Reload != nil {
 		file, err = s.options.Reload()
 	}
-	var notes []string
+	var failures, notInEffect, staleRoles []string
 	if err != nil {
-		notes, file = []string{unloadableConfigNote(err)}, s.settings
+		failures, file = []string{unloadableConfigNote(err)}, s.settings
 	} else {
-		notes = slices.Concat(s.startFailureNotes(file, now), s.stateLossNotes(file))
-		if len(notes) == 0 { // Suggest a restart only if it would succeed.
-			notes = s.changedSettingsNotes(file)
+		failures = slices.Concat(s.startFailureNotes(file, now), s.stateLossNotes(file))
+		if len(failures) == 0 { // Suggest a restart only if it would succeed.
+			notInEffect = s.changedSettingsNotes(file)
 		}
-		notes = slices.Concat(notes, s.staleRoleNotes(file), s.backups.staleSettingsNotes(file))
+		notInEffect, staleRoles = append(notInEffect, s.backups.staleSettingsNotes(file)...), s.staleRoleNotes(file)
 	}
-	notes = slices.Concat(notes, s.missingHostNameNotes(file, now), s.regrantedRoleNotes(now))
-	before := s.restartNotes.Swap(&notes)
-	for _, note := range notes {
-		if before == nil || !slices.Contains(*before, note) {
-			s.logger.Warn("the files on the disk need attention", "problem", note)
+	findings := slices.Concat(
+		cluster.FindingsOf(slimcppb.Reason_REASON_RESTART_WOULD_FAIL, append(failures, s.missingHostNameNotes(file, now)...)...),
+		cluster.FindingsOf(slimcppb.Reason_REASON_FILE_NOT_IN_EFFECT, notInEffect...),
+		cluster.FindingsOf(slimcppb.Reason_REASON_ROLES_DIFFER, append(staleRoles, s.regrantedRoleNotes(now)...)...),
+	)
+	before := s.restartFindings.Swap(&findings)
+	for _, found := range findings {
+		if before == nil || !slices.Contains(*before, found) {
+			s.logger.Warn("the files on the disk need attention", "problem", found.Text())
 		}
 	}
 }

@@ -113,7 +113,7 @@ southbound: {endpoint: %q, tls: {source: %s}}`, process.FreePort(t), south, a.Is
 	want := func(when, note string) {
 		t.Helper()
 		r.checkRestart(time.Now())
-		if notes := r.certAndFileNotes(); len(notes) != min(len(note), 1) || !strings.Contains(strings.Join(notes, ""), note) {
+		if notes := r.certAndFileFindings(); len(notes) != min(len(note), 1) || !strings.Contains(fmt.Sprint(notes), note) {
 			t.Errorf("%s: the notes are %q, want %q", when, notes, note)
 		}
 	}

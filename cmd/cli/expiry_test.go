@@ -99,7 +99,10 @@ func TestStatusShowsTheNotesOfAllReplicas(t *testing.T) {
 	s := &convergedServer{}
 	s.answer = func(int32) (*slimcppb.ClusterStatusResponse, error) {
 		return threeReplicas(func(answer *slimcppb.ClusterStatusResponse) {
-			answer.Notes = []string{"cp-1-1: its own note", "cp-3-1: a restart would fail"}
+			answer.Findings = []*slimcppb.Finding{
+				{Reason: slimcppb.Reason_REASON_REPLICA_NOTE, Subject: &slimcppb.Subject{Name: "cp-1-1"}, Cause: "cp-1-1: its own note"},
+				{Reason: slimcppb.Reason_REASON_RESTART_WOULD_FAIL, Subject: &slimcppb.Subject{Name: "cp-3-1"}, Cause: "cp-3-1: a restart would fail"},
+			}
 		}), nil
 	}
 	own := []*slimcppb.Cause{{
@@ -113,7 +116,8 @@ func TestStatusShowsTheNotesOfAllReplicas(t *testing.T) {
 	} {
 		s.fleet = fleet
 		got := runLine(t, server, "status --strict=false", exit.Done).Stdout
-		if strings.Count(got, "warning: cp-1: its own note") != 1 || strings.Count(got, "warning: cp-3: a restart would fail") != 1 {
+		if strings.Count(got, "warning: cp-1: its own note") != 1 || strings.Count(got, "warning: cp-3: a restart would fail") != 1 ||
+			!strings.Contains(got, "troubleshoot a-restart-would-fail") {
 			t.Errorf("an answer with %s gives:\n%s", name, got)
 		}
 	}

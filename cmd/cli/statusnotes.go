@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
@@ -11,7 +10,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// notesTimeout bounds the call that fetches the cluster's status for the warnings (notes) of the other
+// notesTimeout bounds the call that fetches the cluster's status for the warnings of the other
 // replicas. The queried replica waits up to a second for them.
 const notesTimeout = 2 * time.Second
 
@@ -27,11 +26,9 @@ func furtherWarnings(ctx context.Context, api client.API) (warnings diagnose.Fin
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	cluster, own, _ := client.ClusterStatusWithExpiry(ctx, api)
-	for _, note := range cluster.GetNotes() {
-		if slices.ContainsFunc(cluster.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool {
-			return r.GetReplicaId() != cluster.GetReplicaId() && strings.HasPrefix(note, r.GetReplicaId()+": ")
-		}) {
-			warnings = append(warnings, &diagnose.Finding{Reason: slimcppb.Reason_REASON_REPLICA_NOTE, Cause: note})
+	for _, found := range cluster.GetFindings() {
+		if found.GetSubject().GetName() != cluster.GetReplicaId() { // The fleet's status has the queried replica's own.
+			warnings = append(warnings, diagnose.WarningFromProto(found))
 		}
 	}
 	for _, text := range own {

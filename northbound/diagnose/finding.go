@@ -156,13 +156,26 @@ func (f *Finding) Proto() *slimcppb.Finding {
 	row := reasons[f.Reason]
 	message := &slimcppb.Finding{
 		Reason: f.Reason, Subject: f.Subject.proto(), Impact: f.Impact, Groups: f.Groups, Routine: f.Routine,
-		Cause: f.Cause, Remedy: cmp.Or(f.Remedy, row.remedy), Details: f.Details, Help: helpPage + "#" + cmp.Or(f.helpSection, row.helpSection),
+		Cause: f.Cause, Remedy: cmp.Or(f.Remedy, row.remedy), Details: f.Details, Help: helpPage + "#" + cmp.Or(f.helpSection, row.helpSection, helpOthers),
 		SiblingFaults: f.siblingFaults.Proto(),
 	}
 	for _, subject := range f.Related {
 		message.Related = append(message.Related, subject.proto())
 	}
 	return message
+}
+
+// WarningFromProto converts a replica's warning back from its API message, so that its Text is the same as
+// on that replica.
+func WarningFromProto(message *slimcppb.Finding) *Finding {
+	f := &Finding{
+		Reason: message.GetReason(), Cause: message.GetCause(),
+		Subject: Subject{Kind: message.GetSubject().GetKind(), Name: message.GetSubject().GetName()},
+	}
+	if message.GetRemedy() != reasons[f.Reason].remedy {
+		f.Remedy = message.GetRemedy()
+	}
+	return f
 }
 
 // Findings is a list of findings, none of which is nil.

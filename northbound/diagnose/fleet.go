@@ -16,7 +16,7 @@ type Input struct {
 	View *fsm.View
 	Now  time.Time
 	// ReplicaWarnings are the replica's warnings about itself. Keys decrypt the groups' secrets.
-	ReplicaWarnings []string
+	ReplicaWarnings Findings
 	Keys            keyring.Keyring
 	// SidecarReportOf returns the last report of a node's sidecar about itself, or nil. The function
 	// itself may be nil.
@@ -201,10 +201,8 @@ func (c *checker) checkAndCountLinks(r *Report) {
 }
 
 // checkWarnings returns the findings about what looks wrong or will go wrong, but loses no message now.
-func (c *checker) checkWarnings(notes []string) (advice Findings) {
-	for _, note := range notes {
-		advice.add(newFinding(slimcppb.Reason_REASON_REPLICA_NOTE, Subject{}, "%s", note))
-	}
+func (c *checker) checkWarnings(ofReplica Findings) (advice Findings) {
+	advice.add(ofReplica...)
 	for _, lockout := range c.view.Lockouts(c.now) {
 		advice.add(c.refusedRegistrationFinding(lockout))
 	}

@@ -37,6 +37,14 @@ const (
 	helpOutdated  = "a-replica-is-outdated"
 	helpFenced    = "a-replica-is-fenced"
 	helpDamaged   = "a-replicas-files-are-damaged"
+	helpRepaired  = "a-replica-has-repaired-itself"
+	helpSlow      = "changes-are-slow"
+	helpClock     = "the-states-clock-is-ahead"
+	helpNoEffect  = "a-changed-file-has-no-effect"
+	helpRestart   = "a-restart-would-fail"
+	helpRoles     = "replicas-grant-different-roles"
+	helpKey       = "an-encryption-key-is-missing"
+	helpGaps      = "the-log-has-gaps"
 	helpExpiry    = "a-certificate-expires"
 	helpOthers    = "reasons"
 )
@@ -247,6 +255,60 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 	slimcppb.Reason_REASON_REPLICA_FAILED: {
 		helpSection: helpReplica,
 		remedy:      `bring it back before another replica stops; "slim-cp cluster status" says more`,
+	},
+
+	// The following reasons are the warnings of replicas about themselves.
+	slimcppb.Reason_REASON_REPLICA_REPAIRED: {
+		helpSection: helpRepaired,
+		remedy:      "delete the folder of the repair",
+	},
+	slimcppb.Reason_REASON_LOG_MENDED: {
+		helpSection: helpRepaired,
+		remedy:      "check the replica's disk, then restart it",
+	},
+	slimcppb.Reason_REASON_SNAPSHOT_DAMAGED: {
+		helpSection: helpDamaged,
+		remedy:      "do not restart the replica: it needs a leader and room on its disk",
+	},
+	slimcppb.Reason_REASON_DISK_SLOW: {
+		helpSection: helpSlow,
+		remedy:      "move the replica's data directory to a faster disk",
+	},
+	slimcppb.Reason_REASON_RESTORE_RUNNING: {
+		helpSection: helpOthers,
+		remedy:      "wait until the restore has ended",
+	},
+	slimcppb.Reason_REASON_CLOCK_AHEAD: {
+		helpSection: helpClock,
+		remedy:      "correct the clocks of all replicas",
+	},
+	slimcppb.Reason_REASON_RAFT_ALARM: {
+		helpSection: helpFenced,
+		remedy:      `find out whether a replica was started from a disk image; "slim-cp cluster status" shows which are well`,
+	},
+	slimcppb.Reason_REASON_FILE_NOT_IN_EFFECT: {
+		helpSection: helpNoEffect,
+		remedy:      "make the file take effect, or take its change back",
+	},
+	slimcppb.Reason_REASON_RESTART_WOULD_FAIL: {
+		helpSection: helpRestart,
+		remedy:      "correct the replica's files before it stops",
+	},
+	slimcppb.Reason_REASON_REPLICA_CERTIFICATE: {
+		helpSection: helpExpiry,
+		remedy:      "renew the certificate, or correct its files",
+	},
+	slimcppb.Reason_REASON_ROLES_DIFFER: {
+		helpSection: helpRoles,
+		remedy:      "give all replicas the current roles, and send SIGHUP",
+	},
+	slimcppb.Reason_REASON_ENCRYPTION_KEYS: {
+		helpSection: helpKey,
+		remedy:      "give all replicas the same encryption.keys",
+	},
+	slimcppb.Reason_REASON_AUDIT_FILE_HUNG: {
+		helpSection: helpGaps,
+		remedy:      "check the volume of the audit file",
 	},
 	slimcppb.Reason_REASON_REPLICA_NOTE: {
 		helpSection: helpOthers,

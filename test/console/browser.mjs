@@ -476,6 +476,16 @@ async function traffic() {
   await see(".figures", "Last snapshot9 hours agoLast uploadno bucketCertificate expiresin 9 daysCN=cp-2, listener cluster of cp-2");
   await see("li", /^cp-2: renew it$/);
   assert.deepEqual(await colouredAsFaults(), ["in 9 days"]);
+  cluster.findings = [{
+    reason: "REASON_REPLICA_REPAIRED", subject: { name: "cp-2-bffb2f77" },
+    cause: "cp-2-bffb2f77: it has repaired itself; its old files are in set-aside-1 (raft.db is damaged)",
+  }];
+  await see("#alert .waiting", /^cp-2: it has repaired itself.*raft.db is damaged.*Help: a replica has repaired itself$/);
+  await page.locator("#alert").getByRole("link", { name: "Help: a replica has repaired itself" }).click();
+  await see(".manual h2", "A replica has repaired itself");
+  await open("Cluster");
+  cluster.findings = [];
+  await page.locator("#alert").getByText("has repaired itself").first().waitFor({ state: "detached" });
   cluster.replicas[0].snapshots.upload = { url: "s3://backups/prod", ageMs: "180000", problem: "" };
   await see(".figures", "Last upload3 minutes agoto s3://backups/prod");
   cluster.replicas[2].snapshots.upload = { url: "s3://backups/prod", problem: "AccessDenied: <b>no</b>" };

@@ -74,8 +74,8 @@ type Status struct {
 	Hashes []*slimcppb.StateHash
 	// Corruption is why the member's state must not be served, or "".
 	Corruption string
-	// Notes are the member's warnings for operators. They do not make it unhealthy.
-	Notes []string
+	// Findings are the member's warnings for operators. They do not make it unhealthy.
+	Findings []Finding
 	// Roles are digests of the roles that the member grants to operators.
 	Roles []string
 	// EncryptionKeys are the ids of the keys with which the member has started; nil if not known.
@@ -104,7 +104,7 @@ func FromDescription(member Member, d *slimcppb.ReplicaDescription) Status {
 		Leader:    d.GetReplicaId() != "" && d.GetLeaderId() == d.GetReplicaId(),
 		LastIndex: d.GetLastIndex(), LastTerm: d.GetLastTerm(), Applied: d.GetAppliedIndex(),
 		Generation: d.GetGeneration(), LastContact: -1, LastWrite: -1, DiskProblem: d.GetDiskProblem(), Sessions: d.GetSessions(), Draining: d.GetDraining(),
-		Ports: d.GetPorts(), Hashes: d.GetHashes(), Corruption: d.GetCorruption(), Notes: d.GetNotes(), DialFailures: d.GetDialFailures(),
+		Ports: d.GetPorts(), Hashes: d.GetHashes(), Corruption: d.GetCorruption(), Findings: findingsIn(d), DialFailures: d.GetDialFailures(),
 		WallClock: time.Unix(0, d.GetTimeUnixNanos()), MemoryLimit: d.GetMemoryLimitBytes(), Roles: d.GetRoles(), Term: d.GetTerm(),
 		Snapshots: d.GetSnapshots(), FirstCertificate: d.GetFirstCertificate(), WriteTime: -1, DialledMsAgo: d.GetDialledMsAgo(),
 	}

@@ -5,11 +5,10 @@ import { badge, escaped, link, replace } from "./dom.js";
 import { doubt, setDoubt } from "./doubt.js";
 import { fleetState } from "./findings.js";
 import { helpLink } from "./help.js";
-import { backupProblems } from "./upkeep.js";
+import { backupProblems, repairs } from "./upkeep.js";
 
 /** @import { Status } from "./findings.js" */
-/** @import { Replica } from "./upkeep.js" */
-/** @typedef {{reason: string, cause: string, remedy: string, help: string}} Finding */
+/** @import { Finding, Replica } from "./upkeep.js" */
 /**
  * @typedef {object} Cluster
  * @property {string} clusterId
@@ -17,6 +16,7 @@ import { backupProblems } from "./upkeep.js";
  * @property {string} leaderId
  * @property {boolean} quorumLost
  * @property {Replica[]} replicas
+ * @property {Finding[]} [findings] are the warnings about the members
  * @property {Finding | null} [advice] says why the replica that answers hears no leader
  */
 
@@ -56,7 +56,7 @@ function doubtOf({ clusterId, replicaId, leaderId, quorumLost, replicas }) {
 
 /** @param {Cluster} status */
 function showCluster(status) {
-  const { clusterId, advice, replicas } = status, words = doubtOf(status), leads = !words || words === "not up to date";
+  const { clusterId, advice, findings = [], replicas } = status, words = doubtOf(status), leads = !words || words === "not up to date";
   const ill = replicas.filter(({ healthy }) => !healthy), healthy = replicas.length - ill.length;
   replicaWords = ill.map(({ name, health }) => `${escaped(name)} ${health}`).join(", ");
   setDoubt("cluster", words);
@@ -71,6 +71,7 @@ function showCluster(status) {
     helpLink(advice?.help ?? "#there-is-no-leader"));
   }
   report("replicas", leads && ill.length > 0 && `Not all replicas are healthy: ${replicaWords}.`, helpLink("#a-replica-is-down"), "waiting");
+  report("repairs", repairs(findings, replicas).join(" "), helpLink("#a-replica-has-repaired-itself"), "waiting");
   report("backups", leads && backupProblems(replicas).join(" "), helpLink("#backups-fail"), "waiting");
   updateTitle();
 }

@@ -3,6 +3,7 @@
 import { badge, html } from "./dom.js";
 import { counted } from "./parts.js";
 
+/** @typedef {{reason: string, subject: {name: string}, cause: string, remedy: string, help: string}} Finding */
 /** @typedef {{url: string, ageMs?: string, problem: string}} Upload */
 /** @typedef {{ageMs?: string, failing: boolean, problem?: string, upload?: Upload | null}} Schedule */
 /** @typedef {{listener: string, subject: string, notAfterUnixSeconds: string, needsRenewal: boolean}} Certificate */
@@ -44,6 +45,16 @@ export const backupProblems = (replicas) => replicas.flatMap(({ name, snapshots 
   snapshots?.failing && `${name} cannot save its snapshots: ${snapshots.problem || "see its log"}.`,
   snapshots?.upload?.problem && `${name} cannot upload its snapshots: ${snapshots.upload.problem}.`,
 ]).filter(Boolean);
+
+/**
+ * repairs says which replicas have repaired themselves, and why. The replica's id in each cause becomes its name.
+ * @param {Finding[]} findings
+ * @param {Replica[]} replicas
+ */
+export const repairs = (findings, replicas) => findings.filter(({ reason }) => reason === "REASON_REPLICA_REPAIRED").map(({ subject, cause }) => {
+  const name = replicas.find(({ replicaId }) => replicaId === subject.name)?.name ?? subject.name;
+  return `${cause.replace(subject.name, () => name)}.`;
+});
 
 const never = "none yet";
 

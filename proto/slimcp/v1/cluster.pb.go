@@ -28,138 +28,164 @@ type Reason int32
 
 const (
 	Reason_REASON_UNSPECIFIED             Reason = 0
-	Reason_REASON_NODE_DISCONNECTED       Reason = 1  // a node has no stream, and may come back
-	Reason_REASON_NODE_SILENT             Reason = 2  // a node is connected but does not answer; restart it if that lasts
-	Reason_REASON_NODE_LEAVING            Reason = 3  // a node deregistered or was evicted, or its pod has just ended
-	Reason_REASON_NODE_GONE               Reason = 4  // a node has departed
-	Reason_REASON_DUPLICATE_NODE_ID       Reason = 5  // two processes use one node id
-	Reason_REASON_GROUP_DISCONNECTED      Reason = 6  // a group has no connected node
-	Reason_REASON_GROUP_SILENT            Reason = 7  // no connected node of a group answers
-	Reason_REASON_GROUP_CASE_MISMATCH     Reason = 8  // the configuration spells a group in another case than its nodes
-	Reason_REASON_ENDPOINT_MISSING        Reason = 9  // neither of two groups has an external endpoint
-	Reason_REASON_ENDPOINT_MALFORMED      Reason = 10 // nobody can dial an external endpoint
-	Reason_REASON_ENDPOINT_SHARED         Reason = 11 // nodes of two groups have the same external endpoint
-	Reason_REASON_ENDPOINT_LOCAL          Reason = 12 // an external endpoint does not lead to another machine
-	Reason_REASON_NOT_IN_TOPOLOGY         Reason = 13 // no segment links two groups
-	Reason_REASON_TEMPLATE_FAILED         Reason = 14 // the template of segments fails for the present groups
-	Reason_REASON_LINK_PENDING            Reason = 15 // a link is being made
-	Reason_REASON_LINK_UNCLAIMED          Reason = 16 // a link was dialled, and no node has claimed it
-	Reason_REASON_LINK_FAILED             Reason = 17 // the last dial of a link failed
-	Reason_REASON_LINK_DISPUTED           Reason = 18 // two nodes claim the same end of a link
-	Reason_REASON_NAME_NOT_ANNOUNCED      Reason = 19 // nobody announces a name
-	Reason_REASON_NO_PATH                 Reason = 20 // no path leads to a group that announces a name, or back from it
-	Reason_REASON_ROUTE_PENDING           Reason = 21 // a node has not confirmed a route
-	Reason_REASON_ROUTE_FAILED            Reason = 22 // a node refused a route
-	Reason_REASON_REMOVAL_PENDING         Reason = 23 // a node may still hold a deleted link or route
-	Reason_REASON_LIMIT_REACHED           Reason = 24 // a limit of the fleet is reached
-	Reason_REASON_REPLICA_NOTE            Reason = 25 // a replica has a note about its file, keys, certificates or state
-	Reason_REASON_REPLICA_UNREACHABLE     Reason = 26 // a replica does not answer
-	Reason_REASON_REPLICA_CORRUPT         Reason = 27 // the state of a replica must not be used
-	Reason_REASON_REPLICA_STOPPING        Reason = 28 // a replica is shutting down
-	Reason_REASON_REPLICA_DISK_FAILED     Reason = 29 // a replica cannot write its log, or has found damage in it
-	Reason_REASON_REPLICA_UNHEALTHY       Reason = 30 // a replica has another problem, such as lag or no leader
-	Reason_REASON_LINK_END_GONE           Reason = 31 // the node at an end of a link has lost its stream
-	Reason_REASON_PATH_TOO_LONG           Reason = 32 // messages would have to pass too many nodes
-	Reason_REASON_ROUTE_STALE             Reason = 33 // a node keeps routes that mislead messages
-	Reason_REASON_NODE_HUNG               Reason = 34 // a node hangs in a dial that it repeats for ever
-	Reason_REASON_NAME_REFUSED            Reason = 35 // a rule does not let a group announce a name
-	Reason_REASON_NAME_NOT_EXPORTED       Reason = 36 // a rule gives a group no route to a name
-	Reason_REASON_RULES_UNPROTECTED       Reason = 37 // there are rules for names, but nodes do not prove their group
-	Reason_REASON_NODE_DRAINED            Reason = 38 // a node is drained, or its links still move
-	Reason_REASON_LINK_UNSTABLE           Reason = 39 // a link is lost repeatedly while both its nodes are healthy
-	Reason_REASON_SIBLING_ROUTES          Reason = 45 // a node lacks routes to a peer, or keeps some that lead nowhere
-	Reason_REASON_NODE_REFUSED            Reason = 60 // a replica has refused a node
-	Reason_REASON_NODE_HELD_BACK          Reason = 61 // a node waits for a limit, or until its credentials can be verified
-	Reason_REASON_CREDENTIALS_OUTDATED    Reason = 62 // a connected node could not register again
-	Reason_REASON_OLD_SECRET              Reason = 63 // a node uses a secret that is about to expire
-	Reason_REASON_SERVICE_LOST            Reason = 64 // the last instance of a service has ended with its node
-	Reason_REASON_PEER_MISSING            Reason = 65 // a ping has found that two nodes of a group are not connected
-	Reason_REASON_HOSTS_OVERLAP           Reason = 66 // two neighbours of a site have equal or nested hosts, so one could pose as the other
-	Reason_REASON_CALLER_CERTIFICATE      Reason = 67 // the certificate of who asks, or the CA that it trusts, expires soon; the command adds this itself
-	Reason_REASON_NODE_ASIDE              Reason = 78 // routes lead around a connected hub, which stops, returns or cannot be reached
-	Reason_REASON_SIDECAR_CANNOT_WRITE    Reason = 68 // a sidecar cannot write one of its files
-	Reason_REASON_SINGLE_POINT_OF_FAILURE Reason = 69 // the loss of one node would separate other groups; it is only a note
-	Reason_REASON_MESSAGES_STALLED        Reason = 79 // a group does not take its messages, and may hold up those of others
-	Reason_REASON_TENANT_REFUSED          Reason = 80 // the guard refuses messages of a tenant, or would
-	Reason_REASON_LINK_UNGUARDED          Reason = 81 // no sidecar checks what a tenant sends to a trusted group
-	Reason_REASON_HUB_HELD_DOWN           Reason = 82 // routes lead around a hub for a time, since it has failed repeatedly
-	Reason_REASON_REPLICAS_UNREACHED      Reason = 83 // a sidecar reaches only one of several replicas
-	Reason_REASON_SHARED_IDENTITY         Reason = 84 // two instances of an application have one identity, and so one id
-	Reason_REASON_REPLICA_FAILED          Reason = 85 // a replica is down or out of service
-	Reason_REASON_NO_LEADER               Reason = 90 // the replica that answers knows no leader
-	Reason_REASON_QUORUM_LOST             Reason = 91 // too few voters answer to elect a leader
-	Reason_REASON_REPLICA_CUT_OFF         Reason = 92 // a replica hears no leader, although another member does
-	Reason_REASON_REPLICA_OUTDATED        Reason = 93 // other members refuse a replica's membership key
-	Reason_REASON_REPLICA_FENCED          Reason = 94 // a replica takes no part, since its log conflicts with the others'
+	Reason_REASON_NODE_DISCONNECTED       Reason = 1   // a node has no stream, and may come back
+	Reason_REASON_NODE_SILENT             Reason = 2   // a node is connected but does not answer; restart it if that lasts
+	Reason_REASON_NODE_LEAVING            Reason = 3   // a node deregistered or was evicted, or its pod has just ended
+	Reason_REASON_NODE_GONE               Reason = 4   // a node has departed
+	Reason_REASON_DUPLICATE_NODE_ID       Reason = 5   // two processes use one node id
+	Reason_REASON_GROUP_DISCONNECTED      Reason = 6   // a group has no connected node
+	Reason_REASON_GROUP_SILENT            Reason = 7   // no connected node of a group answers
+	Reason_REASON_GROUP_CASE_MISMATCH     Reason = 8   // the configuration spells a group in another case than its nodes
+	Reason_REASON_ENDPOINT_MISSING        Reason = 9   // neither of two groups has an external endpoint
+	Reason_REASON_ENDPOINT_MALFORMED      Reason = 10  // nobody can dial an external endpoint
+	Reason_REASON_ENDPOINT_SHARED         Reason = 11  // nodes of two groups have the same external endpoint
+	Reason_REASON_ENDPOINT_LOCAL          Reason = 12  // an external endpoint does not lead to another machine
+	Reason_REASON_NOT_IN_TOPOLOGY         Reason = 13  // no segment links two groups
+	Reason_REASON_TEMPLATE_FAILED         Reason = 14  // the template of segments fails for the present groups
+	Reason_REASON_LINK_PENDING            Reason = 15  // a link is being made
+	Reason_REASON_LINK_UNCLAIMED          Reason = 16  // a link was dialled, and no node has claimed it
+	Reason_REASON_LINK_FAILED             Reason = 17  // the last dial of a link failed
+	Reason_REASON_LINK_DISPUTED           Reason = 18  // two nodes claim the same end of a link
+	Reason_REASON_NAME_NOT_ANNOUNCED      Reason = 19  // nobody announces a name
+	Reason_REASON_NO_PATH                 Reason = 20  // no path leads to a group that announces a name, or back from it
+	Reason_REASON_ROUTE_PENDING           Reason = 21  // a node has not confirmed a route
+	Reason_REASON_ROUTE_FAILED            Reason = 22  // a node refused a route
+	Reason_REASON_REMOVAL_PENDING         Reason = 23  // a node may still hold a deleted link or route
+	Reason_REASON_LIMIT_REACHED           Reason = 24  // a limit of the fleet is reached
+	Reason_REASON_REPLICA_NOTE            Reason = 25  // a replica of version 0.10.0 has a warning, which has no reason of its own
+	Reason_REASON_REPLICA_UNREACHABLE     Reason = 26  // a replica does not answer
+	Reason_REASON_REPLICA_CORRUPT         Reason = 27  // the state of a replica must not be used
+	Reason_REASON_REPLICA_STOPPING        Reason = 28  // a replica is shutting down
+	Reason_REASON_REPLICA_DISK_FAILED     Reason = 29  // a replica cannot write its log, or has found damage in it
+	Reason_REASON_REPLICA_UNHEALTHY       Reason = 30  // a replica has another problem, such as lag or no leader
+	Reason_REASON_LINK_END_GONE           Reason = 31  // the node at an end of a link has lost its stream
+	Reason_REASON_PATH_TOO_LONG           Reason = 32  // messages would have to pass too many nodes
+	Reason_REASON_ROUTE_STALE             Reason = 33  // a node keeps routes that mislead messages
+	Reason_REASON_NODE_HUNG               Reason = 34  // a node hangs in a dial that it repeats for ever
+	Reason_REASON_NAME_REFUSED            Reason = 35  // a rule does not let a group announce a name
+	Reason_REASON_NAME_NOT_EXPORTED       Reason = 36  // a rule gives a group no route to a name
+	Reason_REASON_RULES_UNPROTECTED       Reason = 37  // there are rules for names, but nodes do not prove their group
+	Reason_REASON_NODE_DRAINED            Reason = 38  // a node is drained, or its links still move
+	Reason_REASON_LINK_UNSTABLE           Reason = 39  // a link is lost repeatedly while both its nodes are healthy
+	Reason_REASON_SIBLING_ROUTES          Reason = 45  // a node lacks routes to a peer, or keeps some that lead nowhere
+	Reason_REASON_NODE_REFUSED            Reason = 60  // a replica has refused a node
+	Reason_REASON_NODE_HELD_BACK          Reason = 61  // a node waits for a limit, or until its credentials can be verified
+	Reason_REASON_CREDENTIALS_OUTDATED    Reason = 62  // a connected node could not register again
+	Reason_REASON_OLD_SECRET              Reason = 63  // a node uses a secret that is about to expire
+	Reason_REASON_SERVICE_LOST            Reason = 64  // the last instance of a service has ended with its node
+	Reason_REASON_PEER_MISSING            Reason = 65  // a ping has found that two nodes of a group are not connected
+	Reason_REASON_HOSTS_OVERLAP           Reason = 66  // two neighbours of a site have equal or nested hosts, so one could pose as the other
+	Reason_REASON_CALLER_CERTIFICATE      Reason = 67  // the certificate of who asks, or the CA that it trusts, expires soon; the command adds this itself
+	Reason_REASON_NODE_ASIDE              Reason = 78  // routes lead around a connected hub, which stops, returns or cannot be reached
+	Reason_REASON_SIDECAR_CANNOT_WRITE    Reason = 68  // a sidecar cannot write one of its files
+	Reason_REASON_SINGLE_POINT_OF_FAILURE Reason = 69  // the loss of one node would separate other groups; it is only a note
+	Reason_REASON_MESSAGES_STALLED        Reason = 79  // a group does not take its messages, and may hold up those of others
+	Reason_REASON_TENANT_REFUSED          Reason = 80  // the guard refuses messages of a tenant, or would
+	Reason_REASON_LINK_UNGUARDED          Reason = 81  // no sidecar checks what a tenant sends to a trusted group
+	Reason_REASON_HUB_HELD_DOWN           Reason = 82  // routes lead around a hub for a time, since it has failed repeatedly
+	Reason_REASON_REPLICAS_UNREACHED      Reason = 83  // a sidecar reaches only one of several replicas
+	Reason_REASON_SHARED_IDENTITY         Reason = 84  // two instances of an application have one identity, and so one id
+	Reason_REASON_REPLICA_FAILED          Reason = 85  // a replica is down or out of service
+	Reason_REASON_NO_LEADER               Reason = 90  // the replica that answers knows no leader
+	Reason_REASON_QUORUM_LOST             Reason = 91  // too few voters answer to elect a leader
+	Reason_REASON_REPLICA_CUT_OFF         Reason = 92  // a replica hears no leader, although another member does
+	Reason_REASON_REPLICA_OUTDATED        Reason = 93  // other members refuse a replica's membership key
+	Reason_REASON_REPLICA_FENCED          Reason = 94  // a replica takes no part, since its log conflicts with the others'
+	Reason_REASON_REPLICA_REPAIRED        Reason = 95  // a replica has repaired itself, and keeps a folder with its old files
+	Reason_REASON_LOG_MENDED              Reason = 96  // a replica has replaced damaged entries of its log with a snapshot
+	Reason_REASON_SNAPSHOT_DAMAGED        Reason = 97  // a replica has not replaced a damaged snapshot yet
+	Reason_REASON_DISK_SLOW               Reason = 98  // a replica's writes to its log are slow
+	Reason_REASON_RESTORE_RUNNING         Reason = 99  // changes and reads wait for a restore
+	Reason_REASON_CLOCK_AHEAD             Reason = 100 // the state's clock is ahead of a replica's
+	Reason_REASON_RAFT_ALARM              Reason = 101 // a replica has met another that has lost entries, or an impossible Raft message
+	Reason_REASON_FILE_NOT_IN_EFFECT      Reason = 102 // a replica's configuration file differs from what is in effect
+	Reason_REASON_RESTART_WOULD_FAIL      Reason = 103 // after a restart, a replica would not work with the files on its disk
+	Reason_REASON_REPLICA_CERTIFICATE     Reason = 104 // a replica's certificate expires soon, or cannot be used
+	Reason_REASON_ROLES_DIFFER            Reason = 105 // a replica grants other roles than the others do, or than it should
+	Reason_REASON_ENCRYPTION_KEYS         Reason = 106 // a replica lacks an encryption key, or a change of keys is not finished
+	Reason_REASON_AUDIT_FILE_HUNG         Reason = 107 // a write to a replica's audit file hangs
 )
 
 // Enum value maps for Reason.
 var (
 	Reason_name = map[int32]string{
-		0:  "REASON_UNSPECIFIED",
-		1:  "REASON_NODE_DISCONNECTED",
-		2:  "REASON_NODE_SILENT",
-		3:  "REASON_NODE_LEAVING",
-		4:  "REASON_NODE_GONE",
-		5:  "REASON_DUPLICATE_NODE_ID",
-		6:  "REASON_GROUP_DISCONNECTED",
-		7:  "REASON_GROUP_SILENT",
-		8:  "REASON_GROUP_CASE_MISMATCH",
-		9:  "REASON_ENDPOINT_MISSING",
-		10: "REASON_ENDPOINT_MALFORMED",
-		11: "REASON_ENDPOINT_SHARED",
-		12: "REASON_ENDPOINT_LOCAL",
-		13: "REASON_NOT_IN_TOPOLOGY",
-		14: "REASON_TEMPLATE_FAILED",
-		15: "REASON_LINK_PENDING",
-		16: "REASON_LINK_UNCLAIMED",
-		17: "REASON_LINK_FAILED",
-		18: "REASON_LINK_DISPUTED",
-		19: "REASON_NAME_NOT_ANNOUNCED",
-		20: "REASON_NO_PATH",
-		21: "REASON_ROUTE_PENDING",
-		22: "REASON_ROUTE_FAILED",
-		23: "REASON_REMOVAL_PENDING",
-		24: "REASON_LIMIT_REACHED",
-		25: "REASON_REPLICA_NOTE",
-		26: "REASON_REPLICA_UNREACHABLE",
-		27: "REASON_REPLICA_CORRUPT",
-		28: "REASON_REPLICA_STOPPING",
-		29: "REASON_REPLICA_DISK_FAILED",
-		30: "REASON_REPLICA_UNHEALTHY",
-		31: "REASON_LINK_END_GONE",
-		32: "REASON_PATH_TOO_LONG",
-		33: "REASON_ROUTE_STALE",
-		34: "REASON_NODE_HUNG",
-		35: "REASON_NAME_REFUSED",
-		36: "REASON_NAME_NOT_EXPORTED",
-		37: "REASON_RULES_UNPROTECTED",
-		38: "REASON_NODE_DRAINED",
-		39: "REASON_LINK_UNSTABLE",
-		45: "REASON_SIBLING_ROUTES",
-		60: "REASON_NODE_REFUSED",
-		61: "REASON_NODE_HELD_BACK",
-		62: "REASON_CREDENTIALS_OUTDATED",
-		63: "REASON_OLD_SECRET",
-		64: "REASON_SERVICE_LOST",
-		65: "REASON_PEER_MISSING",
-		66: "REASON_HOSTS_OVERLAP",
-		67: "REASON_CALLER_CERTIFICATE",
-		78: "REASON_NODE_ASIDE",
-		68: "REASON_SIDECAR_CANNOT_WRITE",
-		69: "REASON_SINGLE_POINT_OF_FAILURE",
-		79: "REASON_MESSAGES_STALLED",
-		80: "REASON_TENANT_REFUSED",
-		81: "REASON_LINK_UNGUARDED",
-		82: "REASON_HUB_HELD_DOWN",
-		83: "REASON_REPLICAS_UNREACHED",
-		84: "REASON_SHARED_IDENTITY",
-		85: "REASON_REPLICA_FAILED",
-		90: "REASON_NO_LEADER",
-		91: "REASON_QUORUM_LOST",
-		92: "REASON_REPLICA_CUT_OFF",
-		93: "REASON_REPLICA_OUTDATED",
-		94: "REASON_REPLICA_FENCED",
+		0:   "REASON_UNSPECIFIED",
+		1:   "REASON_NODE_DISCONNECTED",
+		2:   "REASON_NODE_SILENT",
+		3:   "REASON_NODE_LEAVING",
+		4:   "REASON_NODE_GONE",
+		5:   "REASON_DUPLICATE_NODE_ID",
+		6:   "REASON_GROUP_DISCONNECTED",
+		7:   "REASON_GROUP_SILENT",
+		8:   "REASON_GROUP_CASE_MISMATCH",
+		9:   "REASON_ENDPOINT_MISSING",
+		10:  "REASON_ENDPOINT_MALFORMED",
+		11:  "REASON_ENDPOINT_SHARED",
+		12:  "REASON_ENDPOINT_LOCAL",
+		13:  "REASON_NOT_IN_TOPOLOGY",
+		14:  "REASON_TEMPLATE_FAILED",
+		15:  "REASON_LINK_PENDING",
+		16:  "REASON_LINK_UNCLAIMED",
+		17:  "REASON_LINK_FAILED",
+		18:  "REASON_LINK_DISPUTED",
+		19:  "REASON_NAME_NOT_ANNOUNCED",
+		20:  "REASON_NO_PATH",
+		21:  "REASON_ROUTE_PENDING",
+		22:  "REASON_ROUTE_FAILED",
+		23:  "REASON_REMOVAL_PENDING",
+		24:  "REASON_LIMIT_REACHED",
+		25:  "REASON_REPLICA_NOTE",
+		26:  "REASON_REPLICA_UNREACHABLE",
+		27:  "REASON_REPLICA_CORRUPT",
+		28:  "REASON_REPLICA_STOPPING",
+		29:  "REASON_REPLICA_DISK_FAILED",
+		30:  "REASON_REPLICA_UNHEALTHY",
+		31:  "REASON_LINK_END_GONE",
+		32:  "REASON_PATH_TOO_LONG",
+		33:  "REASON_ROUTE_STALE",
+		34:  "REASON_NODE_HUNG",
+		35:  "REASON_NAME_REFUSED",
+		36:  "REASON_NAME_NOT_EXPORTED",
+		37:  "REASON_RULES_UNPROTECTED",
+		38:  "REASON_NODE_DRAINED",
+		39:  "REASON_LINK_UNSTABLE",
+		45:  "REASON_SIBLING_ROUTES",
+		60:  "REASON_NODE_REFUSED",
+		61:  "REASON_NODE_HELD_BACK",
+		62:  "REASON_CREDENTIALS_OUTDATED",
+		63:  "REASON_OLD_SECRET",
+		64:  "REASON_SERVICE_LOST",
+		65:  "REASON_PEER_MISSING",
+		66:  "REASON_HOSTS_OVERLAP",
+		67:  "REASON_CALLER_CERTIFICATE",
+		78:  "REASON_NODE_ASIDE",
+		68:  "REASON_SIDECAR_CANNOT_WRITE",
+		69:  "REASON_SINGLE_POINT_OF_FAILURE",
+		79:  "REASON_MESSAGES_STALLED",
+		80:  "REASON_TENANT_REFUSED",
+		81:  "REASON_LINK_UNGUARDED",
+		82:  "REASON_HUB_HELD_DOWN",
+		83:  "REASON_REPLICAS_UNREACHED",
+		84:  "REASON_SHARED_IDENTITY",
+		85:  "REASON_REPLICA_FAILED",
+		90:  "REASON_NO_LEADER",
+		91:  "REASON_QUORUM_LOST",
+		92:  "REASON_REPLICA_CUT_OFF",
+		93:  "REASON_REPLICA_OUTDATED",
+		94:  "REASON_REPLICA_FENCED",
+		95:  "REASON_REPLICA_REPAIRED",
+		96:  "REASON_LOG_MENDED",
+		97:  "REASON_SNAPSHOT_DAMAGED",
+		98:  "REASON_DISK_SLOW",
+		99:  "REASON_RESTORE_RUNNING",
+		100: "REASON_CLOCK_AHEAD",
+		101: "REASON_RAFT_ALARM",
+		102: "REASON_FILE_NOT_IN_EFFECT",
+		103: "REASON_RESTART_WOULD_FAIL",
+		104: "REASON_REPLICA_CERTIFICATE",
+		105: "REASON_ROLES_DIFFER",
+		106: "REASON_ENCRYPTION_KEYS",
+		107: "REASON_AUDIT_FILE_HUNG",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":             0,
@@ -226,6 +252,19 @@ var (
 		"REASON_REPLICA_CUT_OFF":         92,
 		"REASON_REPLICA_OUTDATED":        93,
 		"REASON_REPLICA_FENCED":          94,
+		"REASON_REPLICA_REPAIRED":        95,
+		"REASON_LOG_MENDED":              96,
+		"REASON_SNAPSHOT_DAMAGED":        97,
+		"REASON_DISK_SLOW":               98,
+		"REASON_RESTORE_RUNNING":         99,
+		"REASON_CLOCK_AHEAD":             100,
+		"REASON_RAFT_ALARM":              101,
+		"REASON_FILE_NOT_IN_EFFECT":      102,
+		"REASON_RESTART_WOULD_FAIL":      103,
+		"REASON_REPLICA_CERTIFICATE":     104,
+		"REASON_ROLES_DIFFER":            105,
+		"REASON_ENCRYPTION_KEYS":         106,
+		"REASON_AUDIT_FILE_HUNG":         107,
 	}
 )
 
@@ -265,6 +304,7 @@ const (
 	SubjectKind_SUBJECT_KIND_LINK    SubjectKind = 3
 	SubjectKind_SUBJECT_KIND_SERVICE SubjectKind = 4 // all instances of a name
 	SubjectKind_SUBJECT_KIND_NAME    SubjectKind = 5 // one instance
+	SubjectKind_SUBJECT_KIND_REPLICA SubjectKind = 6 // by its id
 )
 
 // Enum value maps for SubjectKind.
@@ -276,6 +316,7 @@ var (
 		3: "SUBJECT_KIND_LINK",
 		4: "SUBJECT_KIND_SERVICE",
 		5: "SUBJECT_KIND_NAME",
+		6: "SUBJECT_KIND_REPLICA",
 	}
 	SubjectKind_value = map[string]int32{
 		"SUBJECT_KIND_FLEET":   0,
@@ -284,6 +325,7 @@ var (
 		"SUBJECT_KIND_LINK":    3,
 		"SUBJECT_KIND_SERVICE": 4,
 		"SUBJECT_KIND_NAME":    5,
+		"SUBJECT_KIND_REPLICA": 6,
 	}
 )
 
@@ -2003,7 +2045,7 @@ type ClusterStatusResponse struct {
 	// How many more voters may fail before writes stop.
 	FailureTolerance uint32           `protobuf:"varint,8,opt,name=failure_tolerance,json=failureTolerance,proto3" json:"failure_tolerance,omitempty"`
 	Replicas         []*ReplicaStatus `protobuf:"bytes,9,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	// Further notes for the operator, one fact per line.
+	// The texts of advice and findings, one per line.
 	Notes []string `protobuf:"bytes,10,rep,name=notes,proto3" json:"notes,omitempty"`
 	// True if the leader has begun its work, as far as the answering replica knows.
 	LeaderWorks bool `protobuf:"varint,11,opt,name=leader_works,json=leaderWorks,proto3" json:"leader_works,omitempty"`
@@ -2015,7 +2057,9 @@ type ClusterStatusResponse struct {
 	Waiting *string `protobuf:"bytes,13,opt,name=waiting,proto3,oneof" json:"waiting,omitempty"`
 	// Why the answering member hears no leader, and what to do. Its text is the first of the notes. Absent
 	// if it hears one, or if an older version answers.
-	Advice        *Finding `protobuf:"bytes,14,opt,name=advice,proto3,oneof" json:"advice,omitempty"`
+	Advice *Finding `protobuf:"bytes,14,opt,name=advice,proto3,oneof" json:"advice,omitempty"`
+	// The warnings about the members, which make none of them unhealthy. Empty if an older version answers.
+	Findings      []*Finding `protobuf:"bytes,15,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2144,6 +2188,13 @@ func (x *ClusterStatusResponse) GetWaiting() string {
 func (x *ClusterStatusResponse) GetAdvice() *Finding {
 	if x != nil {
 		return x.Advice
+	}
+	return nil
+}
+
+func (x *ClusterStatusResponse) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
 	}
 	return nil
 }
@@ -3974,7 +4025,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04keys\x18\x05 \x03(\v2\x14.slimcp.v1.KeyChangeR\x04keys\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x1c\n" +
 	"\tsummaries\x18\a \x03(\tR\tsummaries\"\x16\n" +
-	"\x14ClusterStatusRequest\"\xf8\x03\n" +
+	"\x14ClusterStatusRequest\"\xa8\x04\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1d\n" +
@@ -3995,7 +4046,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\vquorum_lost\x18\f \x01(\bR\n" +
 	"quorumLost\x12\x1d\n" +
 	"\awaiting\x18\r \x01(\tH\x00R\awaiting\x88\x01\x01\x12/\n" +
-	"\x06advice\x18\x0e \x01(\v2\x12.slimcp.v1.FindingH\x01R\x06advice\x88\x01\x01B\n" +
+	"\x06advice\x18\x0e \x01(\v2\x12.slimcp.v1.FindingH\x01R\x06advice\x88\x01\x01\x12.\n" +
+	"\bfindings\x18\x0f \x03(\v2\x12.slimcp.v1.FindingR\bfindingsB\n" +
 	"\n" +
 	"\b_waitingB\t\n" +
 	"\a_advice\"\xd4\a\n" +
@@ -4120,7 +4172,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xd5\r\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xb6\x10\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -4186,14 +4238,28 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x12REASON_QUORUM_LOST\x10[\x12\x1a\n" +
 	"\x16REASON_REPLICA_CUT_OFF\x10\\\x12\x1b\n" +
 	"\x17REASON_REPLICA_OUTDATED\x10]\x12\x19\n" +
-	"\x15REASON_REPLICA_FENCED\x10^*\x9c\x01\n" +
+	"\x15REASON_REPLICA_FENCED\x10^\x12\x1b\n" +
+	"\x17REASON_REPLICA_REPAIRED\x10_\x12\x15\n" +
+	"\x11REASON_LOG_MENDED\x10`\x12\x1b\n" +
+	"\x17REASON_SNAPSHOT_DAMAGED\x10a\x12\x14\n" +
+	"\x10REASON_DISK_SLOW\x10b\x12\x1a\n" +
+	"\x16REASON_RESTORE_RUNNING\x10c\x12\x16\n" +
+	"\x12REASON_CLOCK_AHEAD\x10d\x12\x15\n" +
+	"\x11REASON_RAFT_ALARM\x10e\x12\x1d\n" +
+	"\x19REASON_FILE_NOT_IN_EFFECT\x10f\x12\x1d\n" +
+	"\x19REASON_RESTART_WOULD_FAIL\x10g\x12\x1e\n" +
+	"\x1aREASON_REPLICA_CERTIFICATE\x10h\x12\x17\n" +
+	"\x13REASON_ROLES_DIFFER\x10i\x12\x1a\n" +
+	"\x16REASON_ENCRYPTION_KEYS\x10j\x12\x1a\n" +
+	"\x16REASON_AUDIT_FILE_HUNG\x10k*\xb6\x01\n" +
 	"\vSubjectKind\x12\x16\n" +
 	"\x12SUBJECT_KIND_FLEET\x10\x00\x12\x16\n" +
 	"\x12SUBJECT_KIND_GROUP\x10\x01\x12\x15\n" +
 	"\x11SUBJECT_KIND_NODE\x10\x02\x12\x15\n" +
 	"\x11SUBJECT_KIND_LINK\x10\x03\x12\x18\n" +
 	"\x14SUBJECT_KIND_SERVICE\x10\x04\x12\x15\n" +
-	"\x11SUBJECT_KIND_NAME\x10\x05*>\n" +
+	"\x11SUBJECT_KIND_NAME\x10\x05\x12\x18\n" +
+	"\x14SUBJECT_KIND_REPLICA\x10\x06*>\n" +
 	"\x06Impact\x12\x0f\n" +
 	"\vIMPACT_NONE\x10\x00\x12\x12\n" +
 	"\x0eIMPACT_UNKNOWN\x10\x01\x12\x0f\n" +
@@ -4340,63 +4406,64 @@ var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	19, // 26: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
 	26, // 27: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
 	12, // 28: slimcp.v1.ClusterStatusResponse.advice:type_name -> slimcp.v1.Finding
-	3,  // 29: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	59, // 30: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
-	0,  // 31: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
-	27, // 32: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
-	60, // 33: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
-	61, // 34: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
-	4,  // 35: slimcp.v1.ReplicaStatus.contact:type_name -> slimcp.v1.Contact
-	3,  // 36: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	48, // 37: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	47, // 38: slimcp.v1.SnapshotInfo.replaced:type_name -> slimcp.v1.ReplacedState
-	46, // 39: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	52, // 40: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	46, // 41: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	62, // 42: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	5,  // 43: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	6,  // 44: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	15, // 45: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	17, // 46: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	22, // 47: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	20, // 48: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
-	24, // 49: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	28, // 50: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	30, // 51: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	32, // 52: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	34, // 53: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	36, // 54: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	38, // 55: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	40, // 56: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	42, // 57: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	44, // 58: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	54, // 59: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	49, // 60: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	51, // 61: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	8,  // 62: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	8,  // 63: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	16, // 64: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	18, // 65: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	23, // 66: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	21, // 67: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
-	25, // 68: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	29, // 69: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	31, // 70: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	33, // 71: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	35, // 72: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	37, // 73: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	39, // 74: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	41, // 75: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	43, // 76: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	45, // 77: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	55, // 78: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	50, // 79: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	53, // 80: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	62, // [62:81] is the sub-list for method output_type
-	43, // [43:62] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	12, // 29: slimcp.v1.ClusterStatusResponse.findings:type_name -> slimcp.v1.Finding
+	3,  // 30: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
+	59, // 31: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	0,  // 32: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
+	27, // 33: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
+	60, // 34: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
+	61, // 35: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
+	4,  // 36: slimcp.v1.ReplicaStatus.contact:type_name -> slimcp.v1.Contact
+	3,  // 37: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	48, // 38: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	47, // 39: slimcp.v1.SnapshotInfo.replaced:type_name -> slimcp.v1.ReplacedState
+	46, // 40: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	52, // 41: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	46, // 42: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	62, // 43: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	5,  // 44: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	6,  // 45: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	15, // 46: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	17, // 47: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	22, // 48: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	20, // 49: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	24, // 50: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	28, // 51: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	30, // 52: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	32, // 53: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	34, // 54: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	36, // 55: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	38, // 56: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	40, // 57: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	42, // 58: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	44, // 59: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	54, // 60: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	49, // 61: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	51, // 62: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	8,  // 63: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	8,  // 64: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	16, // 65: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	18, // 66: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	23, // 67: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	21, // 68: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	25, // 69: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	29, // 70: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	31, // 71: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	33, // 72: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	35, // 73: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	37, // 74: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	39, // 75: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	41, // 76: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	43, // 77: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	45, // 78: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	55, // 79: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	50, // 80: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	53, // 81: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	63, // [63:82] is the sub-list for method output_type
+	44, // [44:63] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }

@@ -727,7 +727,7 @@ type ReplicaDescription struct {
 	Ports *PortCounters `protobuf:"bytes,35,opt,name=ports,proto3" json:"ports,omitempty"`
 	// The voters to which the replica cannot open a new connection.
 	DialFailures []*DialFailure `protobuf:"bytes,36,rep,name=dial_failures,json=dialFailures,proto3" json:"dial_failures,omitempty"`
-	// What is wrong with its certificates, and with the files that it would read at a restart.
+	// The texts of findings. Version 0.10.0 sends and reads only these.
 	Notes            []string `protobuf:"bytes,37,rep,name=notes,proto3" json:"notes,omitempty"`
 	TimeUnixNanos    int64    `protobuf:"varint,38,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"`          // by its machine's clock; 0 for an older version
 	MemoryLimitBytes int64    `protobuf:"varint,39,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"` // 0: none is known
@@ -742,7 +742,9 @@ type ReplicaDescription struct {
 	// The damage that it has found by reading its log again; empty if there is none. It still votes.
 	LogDamage string `protobuf:"bytes,45,opt,name=log_damage,json=logDamage,proto3" json:"log_damage,omitempty"`
 	// The room on the disk of its data directory. Absent unless it was asked for, and is known.
-	FreeBytes     *uint64 `protobuf:"varint,46,opt,name=free_bytes,json=freeBytes,proto3,oneof" json:"free_bytes,omitempty"`
+	FreeBytes *uint64 `protobuf:"varint,46,opt,name=free_bytes,json=freeBytes,proto3,oneof" json:"free_bytes,omitempty"`
+	// Its warnings about its disk, its certificates and its files. Each has a reason, a cause and perhaps a remedy.
+	Findings      []*Finding `protobuf:"bytes,47,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1020,6 +1022,13 @@ func (x *ReplicaDescription) GetFreeBytes() uint64 {
 		return *x.FreeBytes
 	}
 	return 0
+}
+
+func (x *ReplicaDescription) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
 }
 
 type DialFailure struct {
@@ -2329,7 +2338,7 @@ var File_proto_slimcp_v1_replica_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/slimcp/v1/replica.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"\xf5\x02\n" +
+	"\x1dproto/slimcp/v1/replica.proto\x12\tslimcp.v1\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1bproto/slimcp/v1/types.proto\"\xf5\x02\n" +
 	"\x05Hello\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12-\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x19.slimcp.v1.ConnectionKindR\x04kind\x12\x1d\n" +
@@ -2373,7 +2382,7 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x06routes\x18\x02 \x01(\bR\x06routes\"\\\n" +
 	"\x0fDescribeRequest\x12,\n" +
 	"\x12missed_replica_ids\x18\x01 \x03(\tR\x10missedReplicaIds\x12\x1b\n" +
-	"\twith_room\x18\x02 \x01(\bR\bwithRoom\"\xb8\v\n" +
+	"\twith_room\x18\x02 \x01(\bR\bwithRoom\"\xe8\v\n" +
 	"\x12ReplicaDescription\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x17\n" +
@@ -2419,7 +2428,8 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\n" +
 	"log_damage\x18- \x01(\tR\tlogDamage\x12\"\n" +
 	"\n" +
-	"free_bytes\x18. \x01(\x04H\x04R\tfreeBytes\x88\x01\x01\x1a?\n" +
+	"free_bytes\x18. \x01(\x04H\x04R\tfreeBytes\x88\x01\x01\x12.\n" +
+	"\bfindings\x18/ \x03(\v2\x12.slimcp.v1.FindingR\bfindings\x1a?\n" +
 	"\x11DialledMsAgoEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\x12\n" +
@@ -2609,7 +2619,8 @@ var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(*PortCounters)(nil),             // 35: slimcp.v1.PortCounters
 	(*SnapshotSchedule)(nil),         // 36: slimcp.v1.SnapshotSchedule
 	(*CertificateExpiry)(nil),        // 37: slimcp.v1.CertificateExpiry
-	(*Part)(nil),                     // 38: slimcp.v1.Part
+	(*Finding)(nil),                  // 38: slimcp.v1.Finding
+	(*Part)(nil),                     // 39: slimcp.v1.Part
 }
 var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Hello.kind:type_name -> slimcp.v1.ConnectionKind
@@ -2622,39 +2633,40 @@ var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	36, // 7: slimcp.v1.ReplicaDescription.snapshots:type_name -> slimcp.v1.SnapshotSchedule
 	37, // 8: slimcp.v1.ReplicaDescription.first_certificate:type_name -> slimcp.v1.CertificateExpiry
 	34, // 9: slimcp.v1.ReplicaDescription.dialled_ms_ago:type_name -> slimcp.v1.ReplicaDescription.DialledMsAgoEntry
-	12, // 10: slimcp.v1.ConfirmRepairRequest.caller:type_name -> slimcp.v1.JoinRequest
-	15, // 11: slimcp.v1.ConfirmRepairRequest.witness:type_name -> slimcp.v1.Witness
-	21, // 12: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
-	2,  // 13: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
-	8,  // 14: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
-	12, // 15: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
-	17, // 16: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
-	19, // 17: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
-	22, // 18: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
-	24, // 19: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
-	26, // 20: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
-	28, // 21: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
-	30, // 22: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
-	14, // 23: slimcp.v1.ReplicaService.ConfirmRepair:input_type -> slimcp.v1.ConfirmRepairRequest
-	7,  // 24: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
-	32, // 25: slimcp.v1.ElectionService.MayStand:input_type -> slimcp.v1.MayStandRequest
-	9,  // 26: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
-	13, // 27: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
-	18, // 28: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
-	20, // 29: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
-	23, // 30: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
-	25, // 31: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
-	27, // 32: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
-	29, // 33: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
-	31, // 34: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
-	16, // 35: slimcp.v1.ReplicaService.ConfirmRepair:output_type -> slimcp.v1.ConfirmRepairResponse
-	38, // 36: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
-	33, // 37: slimcp.v1.ElectionService.MayStand:output_type -> slimcp.v1.MayStandResponse
-	26, // [26:38] is the sub-list for method output_type
-	14, // [14:26] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	38, // 10: slimcp.v1.ReplicaDescription.findings:type_name -> slimcp.v1.Finding
+	12, // 11: slimcp.v1.ConfirmRepairRequest.caller:type_name -> slimcp.v1.JoinRequest
+	15, // 12: slimcp.v1.ConfirmRepairRequest.witness:type_name -> slimcp.v1.Witness
+	21, // 13: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
+	2,  // 14: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
+	8,  // 15: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
+	12, // 16: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
+	17, // 17: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
+	19, // 18: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
+	22, // 19: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
+	24, // 20: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
+	26, // 21: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
+	28, // 22: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
+	30, // 23: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
+	14, // 24: slimcp.v1.ReplicaService.ConfirmRepair:input_type -> slimcp.v1.ConfirmRepairRequest
+	7,  // 25: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
+	32, // 26: slimcp.v1.ElectionService.MayStand:input_type -> slimcp.v1.MayStandRequest
+	9,  // 27: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
+	13, // 28: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
+	18, // 29: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
+	20, // 30: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
+	23, // 31: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
+	25, // 32: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
+	27, // 33: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
+	29, // 34: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
+	31, // 35: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
+	16, // 36: slimcp.v1.ReplicaService.ConfirmRepair:output_type -> slimcp.v1.ConfirmRepairResponse
+	39, // 37: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
+	33, // 38: slimcp.v1.ElectionService.MayStand:output_type -> slimcp.v1.MayStandResponse
+	27, // [27:39] is the sub-list for method output_type
+	15, // [15:27] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_replica_proto_init() }
@@ -2662,6 +2674,7 @@ func file_proto_slimcp_v1_replica_proto_init() {
 	if File_proto_slimcp_v1_replica_proto != nil {
 		return
 	}
+	file_proto_slimcp_v1_cluster_proto_init()
 	file_proto_slimcp_v1_types_proto_init()
 	file_proto_slimcp_v1_replica_proto_msgTypes[3].OneofWrappers = []any{}
 	file_proto_slimcp_v1_replica_proto_msgTypes[6].OneofWrappers = []any{}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/health"
+	"github.com/slim-cp/slim-cp/cluster/internal/peers"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 
@@ -26,7 +27,7 @@ const (
 	// member hashes its state, before it collects the hashes.
 	checkpointHashDelay = 2 * time.Second
 	// keptCheckpoints is how many state hashes a replica remembers.
-	keptCheckpoints = 4
+	keptCheckpoints = peers.MaxHashes
 )
 
 // stateHashes stores the hashes of this replica's state at the latest checkpoints. A checkpoint is a
@@ -131,7 +132,7 @@ type memberHash struct {
 // compareHashes compares the members' state hashes at the newest checkpoint for which at least two
 // members report one. It updates the alarm in the status, and takes diverged members out of service.
 func (c *stateComparer) compareHashes(ctx context.Context) {
-	members := c.poller.pollAll(ctx)
+	members := c.poller.PollAll(ctx)
 	states := newestCommonHashes(members, c.hashes.list())
 	diverged, alarm := findDiverged(states, members)
 	c.lastDivergence.Store(&divergence{alarm: alarm, states: states})
@@ -208,7 +209,7 @@ func (c *stateComparer) takeOutOfService(ctx context.Context, state memberHash) 
 
 // sendCorruptionNotice notifies a replica that its state has diverged, or that it has lost log entries.
 func sendCorruptionNotice(ctx context.Context, network connector, id string, notice *slimcppb.CorruptionNoticeRequest) error {
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, peers.DescribeTimeout)
 	defer cancel()
 	conn, err := network.ConnTo(id, false)
 	if err == nil {

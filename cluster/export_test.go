@@ -156,7 +156,7 @@ func (r *Replica) RequiredKey(id string) uint64 {
 
 // DialMember says why Raft cannot connect to a replica, nil if it can.
 func (r *Replica) DialMember(ctx context.Context, id string) error {
-	conn, err := r.dials.dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, id)
+	conn, err := r.dials.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, id)
 	if err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (r *Replica) Confirm(term uint64) error { return r.reader.peers.confirmLead
 func (r *Replica) Fence(reason string) { r.dir.Fence(reason) }
 
 // DoubtVoters tells the replica that another one misses some voters.
-func (r *Replica) DoubtVoters(ids ...string) { r.dials.doubt(ids) }
+func (r *Replica) DoubtVoters(ids ...string) { r.dials.Doubt(ids) }
 
 // Notes returns the texts of the replica's findings.
 func (r *Replica) Notes() []string { return r.describe().GetNotes() }

@@ -35,7 +35,7 @@ func (r *Replica) runLeaderPolls(ctx context.Context, term uint64, schedule poll
 	}
 	var latest atomic.Pointer[leaderPoll]
 	poll := func() {
-		members := r.poller.pollAll(ctx)
+		members := r.poller.PollAll(ctx)
 		latest.Store(&leaderPoll{members: members, endedAt: time.Now()})
 		if ctx.Err() == nil { // The end of the leadership makes every member look silent.
 			act(members)

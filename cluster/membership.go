@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/peers"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
@@ -45,7 +46,7 @@ type membership struct {
 	poller                *memberPoller
 	trust                 *trust.Trust
 	network               *rpcnet.Network
-	dials                 *dialMonitor
+	dials                 *peers.Dials
 	reloadRaft            func(change func(*raft.ReloadableConfig)) error
 	writeTimes            *raftlog.WriteTimes
 	options               Options
@@ -259,7 +260,7 @@ func (m *membership) makeVoter(ctx context.Context, member Member) error {
 	if m.store.View().ReplicaRemoved(member.ReplicaID) {
 		return refusef("%s was removed from the cluster", member.ReplicaID)
 	}
-	if status := m.poller.poll(ctx, []Member{member})[0]; !status.Healthy {
+	if status := m.poller.Poll(ctx, []Member{member})[0]; !status.Healthy {
 		return refusef("%s cannot vote yet: %s", member.ReplicaID, status.Problem)
 	}
 	return m.changeRaftConfig(ctx, "promote "+member.ReplicaID, func() raft.IndexFuture {

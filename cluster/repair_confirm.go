@@ -99,7 +99,7 @@ func (m *membership) memberToRepair(ctx context.Context, request *slimcppb.Confi
 			return old, err
 		}
 	}
-	switch status := m.poller.poll(ctx, []Member{old})[0]; {
+	switch status := m.poller.Poll(ctx, []Member{old})[0]; {
 	case status.Contact == health.Answers && status.BootID != caller.GetBootId():
 		return old, refusef("%s runs in another process, so this is a copy", old.ReplicaID)
 	case status.Healthy:

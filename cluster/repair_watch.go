@@ -39,7 +39,7 @@ func (w *repairWatch) findCause() error {
 		return errors.New(fence)
 	}
 	// An image from before a removal lacks the membership key that the removal has made.
-	if refusal := w.dials.lastingRefusal(); refusal != "" && w.raft.leaderID() == "" {
+	if refusal := w.dials.LastingRefusal(); refusal != "" && w.raft.leaderID() == "" {
 		return errors.New(refusal)
 	}
 	return nil

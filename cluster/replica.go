@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/peers"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -35,7 +36,8 @@ type Replica struct {
 	changeLock    *changeLock
 	certificates  *trust.Certificates
 	raftSettings  raftSettings
-	dials         dialMonitor
+	dials         peers.Dials
+	reachability  peers.Reachability
 	stateHashes   stateHashes
 	scrubber      *logScrubber
 	draining      atomic.Bool
@@ -52,7 +54,7 @@ type Replica struct {
 	readiness     *readiness
 	reader        *linearizableReader
 	poller        *memberPoller
-	quorumWatch   *quorumWatch
+	quorumWatch   *peers.QuorumWatch
 	health        *healthMonitor
 	stateComparer *stateComparer
 	repairWatch   *repairWatch // nil for a lone replica

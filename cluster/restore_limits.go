@@ -53,7 +53,7 @@ func (r *Replica) checkCanRestore(ctx context.Context, received datadir.StagedFi
 	patience, cancel := context.WithTimeout(ctx, restoreCheckTimeout)
 	defer cancel()
 	for {
-		err := checkMajorityCanRestore(r.poller.pollWith(ctx, r.raft.voters(), &slimcppb.DescribeRequest{WithRoom: true}), r.ReplicaID(), needed)
+		err := checkMajorityCanRestore(r.poller.PollWith(ctx, r.raft.voters(), &slimcppb.DescribeRequest{WithRoom: true}), r.ReplicaID(), needed)
 		if err == nil || !sleep.For(patience, membershipInterval) {
 			return err
 		}

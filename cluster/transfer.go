@@ -126,7 +126,7 @@ func (m *membership) extendElectionTimeout(roundTrip, targetWrite time.Duration)
 func (m *membership) transferTarget(ctx context.Context, nameOrID string) (MemberStatus, error) {
 	var best *MemberStatus
 	failed, term := "", m.raft.CurrentTerm()
-	members := m.poller.pollAll(ctx)
+	members := m.poller.PollAll(ctx)
 	for _, status := range members {
 		named := nameOrID == status.ReplicaID || nameOrID == fsm.ReplicaName(status.ReplicaID)
 		if nameOrID != "" && !named {

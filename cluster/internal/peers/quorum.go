@@ -1,13 +1,13 @@
-package cluster
+package peers
 
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/internal/health"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
@@ -34,17 +34,20 @@ type NoLeaderError struct {
 func (e *NoLeaderError) Error() string { return "no leader, " + e.Advice.Text() }
 
 // Is makes errors.Is(err, ErrNoLeader) true.
-func (e *NoLeaderError) Is(target error) bool { return target == ErrNoLeader }
+func (e *NoLeaderError) Is(target error) bool { return target == errs.ErrNoLeader }
 
-// quorumWatch detects, while this replica has no leader, that it waits for one in vain: too few voters
+// QuorumWatch detects, while this replica has no leader, that it waits for one in vain: too few voters
 // answer to elect one, or they refuse this replica.
-type quorumWatch struct {
-	raft        consensus
-	leaderWatch *leaderWatch
-	poller      *memberPoller
-	self        func() health.Self
-	draining    *atomic.Bool // true while this replica shuts down
-	logger      hclog.Logger
+type QuorumWatch struct {
+	Raft   Raft
+	Poller *Poller
+	// Self returns what the verdict needs to know of this replica.
+	Self func() health.Self
+	// LeaderChanged returns a channel that is closed when the leader is lost, or another may lead.
+	LeaderChanged func() <-chan struct{}
+	// IsDraining reports whether this replica shuts down.
+	IsDraining func() bool
+	Logger     hclog.Logger
 
 	mu         sync.Mutex
 	lostSince  time.Time // zero while there is a quorum
@@ -55,7 +58,7 @@ type quorumWatch struct {
 }
 
 // recordPoll stores the result of a poll that ran from began until now. lost is nil if there is a quorum.
-func (q *quorumWatch) recordPoll(lost *NoLeaderError, began, now time.Time) {
+func (q *QuorumWatch) recordPoll(lost *NoLeaderError, began, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if lost == nil {
@@ -76,7 +79,7 @@ func (q *quorumWatch) recordPoll(lost *NoLeaderError, began, now time.Time) {
 
 // waitContext returns the context that is cancelled when the quorum is lost, and creates it if
 // necessary. q.mu is held.
-func (q *quorumWatch) waitContext() context.Context {
+func (q *QuorumWatch) waitContext() context.Context {
 	if q.waitCtx == nil {
 		q.waitCtx, q.cancelWait = context.WithCancelCause(context.Background())
 	}
@@ -85,7 +88,7 @@ func (q *quorumWatch) waitContext() context.Context {
 
 // takeUnloggedChange reports whether the loss or the return of the quorum should be logged now. It reports
 // each change once.
-func (q *quorumWatch) takeUnloggedChange(now time.Time) (lost, back bool) {
+func (q *QuorumWatch) takeUnloggedChange(now time.Time) (lost, back bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -99,15 +102,11 @@ func (q *quorumWatch) takeUnloggedChange(now time.Time) (lost, back bool) {
 	return false, false
 }
 
-// WhileQuorum returns a context that is also cancelled, with a NoLeaderError as its cause, when no
-// leader can be elected. Callers that wait for a leader then fail at once.
-func (r *Replica) WhileQuorum(ctx context.Context) (context.Context, context.CancelFunc) {
-	return r.quorumWatch.whileQuorum(ctx)
-}
-
-func (q *quorumWatch) whileQuorum(ctx context.Context) (context.Context, context.CancelFunc) {
+// WhileQuorum returns a context that is also cancelled, with a NoLeaderError as its cause, when this replica
+// waits for a leader in vain.
+func (q *QuorumWatch) WhileQuorum(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	if q.raft.leaderID() != "" { // A known leader shows that there is a quorum; the next poll may be half a second away.
+	if q.Raft.LeaderID() != "" { // A known leader shows that there is a quorum; the next poll may be half a second away.
 		q.recordPoll(nil, time.Time{}, time.Time{})
 	}
 	q.mu.Lock()
@@ -121,12 +120,12 @@ func (q *quorumWatch) whileQuorum(ctx context.Context) (context.Context, context
 	return ctx, func() { stop(); cancel(nil) }
 }
 
-// watch polls the other members while this replica has no leader.
-func (q *quorumWatch) watch(ctx context.Context) {
+// Run polls the other members while this replica has no leader.
+func (q *QuorumWatch) Run(ctx context.Context) {
 	sleep.EveryAligned(ctx, quorumInterval, func() {
 		// While there is a leader, wait for a change instead of polling. Get the channel before reading
 		// the leader, so that no change is missed.
-		changed, led := q.leaderWatch.changedCh(), q.raft.leaderID() != ""
+		changed, led := q.LeaderChanged(), q.Raft.LeaderID() != ""
 		q.checkQuorum(ctx)
 		if led {
 			select {
@@ -138,7 +137,7 @@ func (q *quorumWatch) watch(ctx context.Context) {
 }
 
 // checkQuorum polls the members, records whether there is a quorum, and logs a change.
-func (q *quorumWatch) checkQuorum(ctx context.Context) {
+func (q *QuorumWatch) checkQuorum(ctx context.Context) {
 	began := time.Now()
 	lost := q.pollMembers(ctx)
 	if ctx.Err() != nil {
@@ -146,28 +145,28 @@ func (q *quorumWatch) checkQuorum(ctx context.Context) {
 	}
 	now := time.Now()
 	q.recordPoll(lost, began, now)
-	if lost != nil && q.draining.Load() {
+	if lost != nil && q.IsDraining() {
 		return // this replica is stopping, and so are the others: do not log the loss
 	}
 	switch lostNow, back := q.takeUnloggedChange(now); {
 	case lostNow && !lost.QuorumLost:
-		q.logger.Warn("this replica cannot get a leader", "reason", lost)
+		q.Logger.Warn("this replica cannot get a leader", "reason", lost)
 	case lostNow:
-		q.logger.Error("quorum lost: no change is possible until a majority of the voters runs", "reason", lost)
+		q.Logger.Error("quorum lost: no change is possible until a majority of the voters runs", "reason", lost)
 	case back:
-		q.logger.Info("quorum restored")
+		q.Logger.Info("quorum restored")
 	}
 }
 
 // pollMembers returns an error if this replica waits for a leader in vain, and nil otherwise.
-func (q *quorumWatch) pollMembers(ctx context.Context) *NoLeaderError {
-	if q.raft.leaderID() != "" {
+func (q *QuorumWatch) pollMembers(ctx context.Context) *NoLeaderError {
+	if q.Raft.LeaderID() != "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, quorumPollTimeout)
 	defer cancel()
-	members := q.poller.pollAll(ctx)
-	verdict := health.Assess(members, q.self())
+	members := q.Poller.PollAll(ctx)
+	verdict := health.Assess(members, q.Self())
 	if !verdict.IsWaitInVain() {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package cluster
+package peers
 
 import (
 	"cmp"
@@ -12,7 +12,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/health"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
+	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/internal/sleep"
@@ -27,12 +29,12 @@ const dialFailureThreshold = 3
 // checks in between only open a TCP connection, which shows a firewall or a machine that is gone.
 const handshakePeriod = 30 * time.Second
 
-// dialMonitor tracks whether new connections to the other voters succeed. Open connections prove
+// Dials tracks whether new connections to the other voters succeed. Open connections prove
 // nothing about that: they survive a DNS outage, an expired certificate or a new firewall rule, while
 // an election needs new connections between the followers.
-type dialMonitor struct {
-	trust *trust.Trust
-	gate  *raftnet.Gate
+type Dials struct {
+	Trust *trust.Trust
+	Gate  *raftnet.Gate
 
 	mu          sync.Mutex
 	lastResults map[string]dialResult // by replica id
@@ -50,14 +52,14 @@ type dialResult struct {
 	failure        error
 }
 
-// probeVoters checks every other voter once per probePeriod, and every probeTick while its dials fail.
-func (d *dialMonitor) probeVoters(ctx context.Context, library consensus, network connector) {
+// ProbeVoters checks every other voter once per probePeriod, and every probeTick while its dials fail.
+func (d *Dials) ProbeVoters(ctx context.Context, raft Raft, network Network) {
 	var toldAt time.Time
 	var telling sync.WaitGroup
 	defer telling.Wait()
 	sleep.EveryAligned(ctx, probeTick, func() {
 		var checking sync.WaitGroup
-		for id, last := range d.votersToCheck(library.ownID, library.members()) {
+		for id, last := range d.votersToCheck(raft.OwnID(), raft.Members()) {
 			checking.Go(func() { d.check(ctx, id, last) })
 		}
 		checking.Wait()
@@ -72,24 +74,24 @@ func (d *dialMonitor) probeVoters(ctx context.Context, library consensus, networ
 
 // tellOfMissedVoters asks a replica to dial the voters that this one cannot. Its status then shows whether
 // they run. A call that fails is made up for by the next.
-func tellOfMissedVoters(ctx context.Context, network connector, id string, missed []string) {
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+func tellOfMissedVoters(ctx context.Context, network Network, id string, missed []string) {
+	ctx, cancel := context.WithTimeout(ctx, DescribeTimeout)
 	defer cancel()
-	if conn, err := network.ConnTo(id, false); err == nil && WaitConnected(ctx, conn) == nil {
+	if conn, err := network.ConnTo(id, false); err == nil && rpcnet.WaitConnected(ctx, conn) == nil {
 		_, _ = slimcppb.NewReplicaServiceClient(conn).Describe(ctx, &slimcppb.DescribeRequest{MissedReplicaIds: missed})
 	}
 }
 
 // check dials a voter, unless its last dial is recent and nothing speaks against it.
-func (d *dialMonitor) check(ctx context.Context, id string, last dialResult) {
+func (d *Dials) check(ctx context.Context, id string, last dialResult) {
 	ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout) // the timeout of a vote request
 	defer cancel()
 	isTrusted := last.failuresInARow == 0 && !last.isDoubted && time.Since(last.at) < handshakePeriod
-	if isTrusted && d.trust.AcceptsConnections(ctx, id) {
+	if isTrusted && d.Trust.AcceptsConnections(ctx, id) {
 		d.update(id, func(result *dialResult) { result.checkedAt = time.Now() })
 		return
 	}
-	conn, _, err := d.trust.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id)
+	conn, _, err := d.Trust.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id)
 	if err == nil {
 		_ = conn.Close()
 	}
@@ -99,13 +101,13 @@ func (d *dialMonitor) check(ctx context.Context, id string, last dialResult) {
 
 // votersToCheck returns the last results of the voters that are due for a check, and forgets those of
 // replicas that are not voters any more.
-func (d *dialMonitor) votersToCheck(own string, members []Member) map[string]dialResult {
+func (d *Dials) votersToCheck(own string, members []health.Member) map[string]dialResult {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before, due := d.lastResults, map[string]dialResult{}
 	d.lastResults = map[string]dialResult{}
 	maps.DeleteFunc(d.refusedBy, func(id string, _ bool) bool {
-		return !slices.ContainsFunc(members, func(m Member) bool { return m.ReplicaID == id })
+		return !slices.ContainsFunc(members, func(m health.Member) bool { return m.ReplicaID == id })
 	})
 	for _, member := range members {
 		if !member.Voter || member.ReplicaID == own {
@@ -121,16 +123,16 @@ func (d *dialMonitor) votersToCheck(own string, members []Member) map[string]dia
 	return due
 }
 
-// doubt makes the next check of each of some replicas a dial, since another replica misses them. Only a
+// Doubt makes the next check of each of some replicas a dial, since another replica misses them. Only a
 // dial shows that replica whether the fault is its own.
-func (d *dialMonitor) doubt(ids []string) {
+func (d *Dials) Doubt(ids []string) {
 	for _, id := range ids {
 		d.update(id, func(result *dialResult) { result.isDoubted = true })
 	}
 }
 
 // missedVoters returns the voters whose last dial has failed, and the other voters.
-func (d *dialMonitor) missedVoters() (missed, others []string) {
+func (d *Dials) missedVoters() (missed, others []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for id, last := range d.lastResults {
@@ -144,7 +146,7 @@ func (d *dialMonitor) missedVoters() (missed, others []string) {
 }
 
 // update changes the result of a replica, if votersToCheck tracks it.
-func (d *dialMonitor) update(id string, change func(*dialResult)) {
+func (d *Dials) update(id string, change func(*dialResult)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if result, watched := d.lastResults[id]; watched {
@@ -154,7 +156,7 @@ func (d *dialMonitor) update(id string, change func(*dialResult)) {
 }
 
 // recordResult stores the result of a dial. It ignores a replica that votersToCheck does not track.
-func (d *dialMonitor) recordResult(id string, err error) {
+func (d *Dials) recordResult(id string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	last, watched := d.lastResults[id]
@@ -171,7 +173,7 @@ func (d *dialMonitor) recordResult(id string, err error) {
 }
 
 // recordRefusal stores whether a dial has ended with a refusal of this replica's membership key.
-func (d *dialMonitor) recordRefusal(id string, err error) {
+func (d *Dials) recordRefusal(id string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.refusedBy == nil {
@@ -181,7 +183,7 @@ func (d *dialMonitor) recordRefusal(id string, err error) {
 }
 
 // lastErrorSuffix returns ": " and the error of the last dial of a replica, or "" if that dial did not fail.
-func (d *dialMonitor) lastErrorSuffix(id string) string {
+func (d *Dials) lastErrorSuffix(id string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	last := d.lastResults[id]
@@ -195,15 +197,15 @@ func (d *dialMonitor) lastErrorSuffix(id string) string {
 }
 
 // isRefusedBy reports whether the replica at a voter's address has refused this one's membership key.
-func (d *dialMonitor) isRefusedBy(id string) bool {
+func (d *Dials) isRefusedBy(id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.refusedBy[id]
 }
 
-// lastingRefusal returns why a voter keeps refusing this replica's membership key, or "" if none does.
-func (d *dialMonitor) lastingRefusal() string {
-	for _, failure := range d.unreachableVoters() {
+// LastingRefusal returns why a voter keeps refusing this replica's membership key, or "" if none does.
+func (d *Dials) LastingRefusal() string {
+	for _, failure := range d.UnreachableVoters() {
 		if d.isRefusedBy(failure.GetReplicaId()) {
 			return failure.GetReason()
 		}
@@ -211,8 +213,8 @@ func (d *dialMonitor) lastingRefusal() string {
 	return ""
 }
 
-// unreachableVoters returns the voters whose last dialFailureThreshold or more dials have failed.
-func (d *dialMonitor) unreachableVoters() (list []*slimcppb.DialFailure) {
+// UnreachableVoters returns the voters whose last dialFailureThreshold or more dials have failed.
+func (d *Dials) UnreachableVoters() (list []*slimcppb.DialFailure) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(d.lastResults)) {
@@ -223,8 +225,8 @@ func (d *dialMonitor) unreachableVoters() (list []*slimcppb.DialFailure) {
 	return list
 }
 
-// successfulDials returns how many milliseconds ago each voter was dialled, if that dial succeeded.
-func (d *dialMonitor) successfulDials() map[string]int64 {
+// SuccessfulDials returns how many milliseconds ago each voter was dialled, if that dial succeeded.
+func (d *Dials) SuccessfulDials() map[string]int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	dials := map[string]int64{}
@@ -236,8 +238,8 @@ func (d *dialMonitor) successfulDials() map[string]int64 {
 	return dials
 }
 
-// failingFor returns for how long all dials of a voter have failed, or 0 if the last one did not.
-func (d *dialMonitor) failingFor(id string) time.Duration {
+// FailingFor returns for how long all dials of a voter have failed, or 0 if the last one did not.
+func (d *Dials) FailingFor(id string) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if last := d.lastResults[id]; last.failuresInARow > 0 {
@@ -246,13 +248,13 @@ func (d *dialMonitor) failingFor(id string) time.Duration {
 	return 0
 }
 
-// dial opens a connection to a replica by its id. It refuses a Raft connection to a replica whose log
+// Dial opens a connection to a replica by its id. It refuses a Raft connection to a replica whose log
 // has lost entries that it had acknowledged to a leader.
-func (d *dialMonitor) dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
-	requiredIndex := d.gate.RequiredLastIndex(id) // read it before the dial, in which the replica reports its last index
-	conn, answer, err := d.trust.Dial(ctx, kind, id)
+func (d *Dials) Dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
+	requiredIndex := d.Gate.RequiredLastIndex(id) // read it before the dial, in which the replica reports its last index
+	conn, answer, err := d.Trust.Dial(ctx, kind, id)
 	d.recordRefusal(id, err)
-	if err == nil || d.lastErrorSuffix(id) == "" { // Count only the first failure here, since Raft dials in bursts; probeVoters counts the rest.
+	if err == nil || d.lastErrorSuffix(id) == "" { // Count only the first failure here, since Raft dials in bursts; ProbeVoters counts the rest.
 		d.recordResult(id, err)
 	}
 	if err != nil {
@@ -260,7 +262,7 @@ func (d *dialMonitor) dial(ctx context.Context, kind slimcppb.ConnectionKind, id
 	}
 	if kind == slimcppb.ConnectionKind_CONNECTION_KIND_RAFT && answer.LastIndex != nil && answer.GetLastIndex() < requiredIndex {
 		_ = conn.Close() // otherwise the replica would vote, and count as having the lost entries
-		return nil, d.gate.ReportLostEntries(id, requiredIndex, answer.GetLastIndex())
+		return nil, d.Gate.ReportLostEntries(id, requiredIndex, answer.GetLastIndex())
 	}
 	return conn, nil
 }

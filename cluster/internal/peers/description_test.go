@@ -1,4 +1,4 @@
-package cluster
+package peers
 
 import (
 	"slices"
@@ -21,8 +21,8 @@ func TestDescriptionsAreBounded(t *testing.T) {
 		description.Hashes = append(description.Hashes, &slimcppb.StateHash{Hash: make([]byte, 32)})
 	}
 	description.Hashes = append(description.Hashes, &slimcppb.StateHash{Hash: make([]byte, 1<<20)})
-	shortenDescription(description)
-	member := health.FromDescription(Member{ReplicaID: "b-00000001"}, description)
+	ShortenDescription(description)
+	member := health.FromDescription(health.Member{ReplicaID: "b-00000001"}, description)
 	for _, text := range []string{
 		member.ReportedProblem, member.Corruption, member.DiskProblem, member.FirstCertificate.Listener, member.FirstCertificate.Subject,
 		member.Findings[0].Cause, member.Findings[0].Remedy,
@@ -31,7 +31,7 @@ func TestDescriptionsAreBounded(t *testing.T) {
 			t.Errorf("%d bytes are kept: %.20q", len(text), text)
 		}
 	}
-	if len(member.Hashes) != keptCheckpoints-1 || len(member.Findings) != maxListEntries {
+	if len(member.Hashes) != MaxHashes-1 || len(member.Findings) != maxListEntries {
 		t.Errorf("%d hashes and %d findings are kept", len(member.Hashes), len(member.Findings))
 	}
 	for _, d := range []*slimcppb.ReplicaDescription{{Version: long}, {Advertise: "a:1\n"}, {LeaderId: long}, {ClusterId: "\x1b"}, {BootId: long}, {ReplicaId: long}} {
@@ -46,13 +46,13 @@ func TestDescriptionsAreBounded(t *testing.T) {
 
 // Of too many hashes the newest are kept, of as many as are kept all.
 func TestNewestHashesAreKept(t *testing.T) {
-	for _, sent := range []int{0, keptCheckpoints - 1, keptCheckpoints, keptCheckpoints + 1, 2 * keptCheckpoints} {
+	for _, sent := range []int{0, MaxHashes - 1, MaxHashes, MaxHashes + 1, 2 * MaxHashes} {
 		description := &slimcppb.ReplicaDescription{}
 		for i := range sent {
 			description.Hashes = append(description.Hashes, &slimcppb.StateHash{Index: uint64(i), Hash: make([]byte, maxHashBytes)})
 		}
-		want := description.GetHashes()[max(0, sent-keptCheckpoints):]
-		shortenDescription(description)
+		want := description.GetHashes()[max(0, sent-MaxHashes):]
+		ShortenDescription(description)
 		if !slices.Equal(description.GetHashes(), want) {
 			t.Errorf("of %d hashes %d are kept, or not the newest", sent, len(description.GetHashes()))
 		}

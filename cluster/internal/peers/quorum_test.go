@@ -1,9 +1,11 @@
-package cluster
+package peers
 
 import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 )
 
 // A quorum that is lost for a moment, as in a restart of all replicas, ends no wait and
@@ -11,7 +13,7 @@ import (
 func TestQuorumLostForAMoment(t *testing.T) {
 	lost := &NoLeaderError{QuorumLost: true}
 	begin := time.Now()
-	var q quorumWatch
+	var q QuorumWatch
 	ended := func() bool {
 		q.mu.Lock()
 		defer q.mu.Unlock()
@@ -45,7 +47,7 @@ func TestQuorumLostForAMoment(t *testing.T) {
 	if !ended() {
 		t.Error("a look that lasts as long as the hold does not count for it")
 	}
-	if !errors.Is(lost, ErrNoLeader) {
+	if !errors.Is(lost, errs.ErrNoLeader) {
 		t.Error("it is an error of its own")
 	}
 }

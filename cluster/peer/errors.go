@@ -34,6 +34,9 @@ var (
 	ErrUnproven = errors.New("no proof of membership")
 	// ErrKeyRefused: the other side has refused this replica with ErrUnproven, which it wraps.
 	ErrKeyRefused = fmt.Errorf("%w", ErrUnproven)
+	// ErrRefusedAsOutdated: the other side is of this cluster, and has refused this replica's key, its count of
+	// starts or its removed id. The error wraps ErrKeyRefused, ErrDuplicate or ErrRemoved too.
+	ErrRefusedAsOutdated = errors.New("this replica is outdated")
 	// ErrClosed: the port is closed.
 	ErrClosed = errors.New("cluster port is closed")
 )
@@ -73,8 +76,11 @@ func refusalError(answer *slimcppb.HelloAnswer, address string) error {
 		return nil
 	}
 	kind := cmp.Or(refusalErrors[refusal], ErrWrongProtocol)
-	if refusal == slimcppb.Refusal_REFUSAL_UNPROVEN {
-		kind = ErrKeyRefused
+	switch refusal {
+	case slimcppb.Refusal_REFUSAL_UNPROVEN:
+		kind = errors.Join(ErrKeyRefused, ErrRefusedAsOutdated)
+	case slimcppb.Refusal_REFUSAL_DUPLICATE, slimcppb.Refusal_REFUSAL_REMOVED:
+		kind = errors.Join(kind, ErrRefusedAsOutdated)
 	}
 	return fmt.Errorf("%s refused the connection: %s%.0w", address, answer.GetReason(), kind)
 }

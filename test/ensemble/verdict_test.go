@@ -43,14 +43,14 @@ func TestVerdictOfEachFault(t *testing.T) {
 		},
 		"it is an image from before a removal": {
 			cause:   (*ensemble).startFromOutdatedImage,
-			cluster: []string{"membership key is refused by", "replace it"},
-			fleet:   []string{"[REPLICA_OUTDATED]", "troubleshoot a-replica-is-outdated"}, failure: "membership key is refused by",
+			cluster: []string{"is refused as outdated by", "replace it"},
+			fleet:   []string{"[REPLICA_OUTDATED]", "troubleshoot a-replica-is-outdated"}, failure: "is refused as outdated by",
 		},
 		"it is fenced": {
 			cause:   (*ensemble).startFenced,
 			cluster: []string{"leader: a", "this replica is fenced", "c: it is fenced"}, fleet: []string{"[REPLICA_FENCED]"},
 		},
-		"it is fenced, and both others are down": {
+		"it is fenced and alone": {
 			cause:   func(e *ensemble) { e.startFenced(); e.kill("a"); e.kill("b") },
 			cluster: []string{"quorum lost: 1 of 3", "this replica is fenced"}, fleet: []string{"[REPLICA_FENCED]", "troubleshoot a-replica-is-fenced"},
 		},
@@ -161,6 +161,9 @@ func (e *ensemble) startFromOutdatedImage() {
 		return e.checkPrinted("a", exit.Done, nil, "cluster", "status", "--expect-replicas", "3")
 	})
 	e.kill("c")
+	// With the present count of starts it is like an image of the running replica, which no copy could take safely.
+	identity := must.Value(os.ReadFile(e.dataFile("c", "identity.json")))
 	e.dirs["c"] = image
+	must.Succeed(e.t, os.WriteFile(e.dataFile("c", "identity.json"), identity, 0o600))
 	e.start("c")
 }

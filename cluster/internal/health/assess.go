@@ -150,7 +150,7 @@ func advise(c census, self Self, isQuorumLost bool) *Finding {
 	case len(c.refusing) > 0 && c.answering < c.needed():
 		return &Finding{
 			Reason: slimcppb.Reason_REASON_REPLICA_OUTDATED,
-			Cause:  fmt.Sprintf("this replica's membership key is refused by %s, so its files are outdated, as from an old disk image", strings.Join(c.refusing, ", ")),
+			Cause:  fmt.Sprintf("this replica is refused as outdated by %s, as after a start from an old disk image", strings.Join(c.refusing, ", ")),
 			Remedy: "use another replica; this one repairs itself once their leader agrees, and if its log says that it does not, replace it",
 		}
 	case isQuorumLost && c.own.Corruption != "":

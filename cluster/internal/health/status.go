@@ -19,7 +19,7 @@ type Contact = slimcppb.Contact
 const (
 	// Answers means that the member has described itself.
 	Answers = slimcppb.Contact_CONTACT_ANSWERS
-	// Refuses means that the member runs, but refuses the polling replica's membership key as outdated.
+	// Refuses means that the member runs, but refuses the polling replica as outdated.
 	Refuses = slimcppb.Contact_CONTACT_REFUSES
 	// Silent means that the member is down, or cannot be reached.
 	Silent = slimcppb.Contact_CONTACT_SILENT

@@ -38,8 +38,8 @@ type Dials struct {
 
 	mu          sync.Mutex
 	lastResults map[string]dialResult // by replica id
-	// refusedBy has the members whose last dial has reached a replica that did not accept this one's
-	// membership key. Every dial counts, also before the first probe, since a refusal forbids a recovery.
+	// refusedBy has the members whose last dial has reached a replica that takes this one for
+	// outdated. Every dial counts, also before the first probe, since a refusal forbids a recovery.
 	refusedBy map[string]bool
 }
 
@@ -172,14 +172,17 @@ func (d *Dials) recordResult(id string, err error) {
 	}
 }
 
-// recordRefusal stores whether a dial has ended with a refusal of this replica's membership key.
+// recordRefusal stores whether a dial has ended with a refusal of this replica as outdated.
 func (d *Dials) recordRefusal(id string, err error) {
+	if errors.Is(err, context.Canceled) || errors.Is(err, peer.ErrClosed) {
+		return // This replica has ended the dial, which says nothing of the other one.
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.refusedBy == nil {
 		d.refusedBy = map[string]bool{}
 	}
-	d.refusedBy[id] = errors.Is(err, peer.ErrKeyRefused)
+	d.refusedBy[id] = errors.Is(err, peer.ErrRefusedAsOutdated)
 }
 
 // lastErrorSuffix returns ": " and the error of the last dial of a replica, or "" if that dial did not fail.
@@ -196,7 +199,7 @@ func (d *Dials) lastErrorSuffix(id string) string {
 	return ": " + last.failure.Error()
 }
 
-// isRefusedBy reports whether the replica at a voter's address has refused this one's membership key.
+// isRefusedBy reports whether the replica at a member's address has refused this one as outdated.
 func (d *Dials) isRefusedBy(id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -205,9 +208,11 @@ func (d *Dials) isRefusedBy(id string) bool {
 
 // LastingRefusal returns why a voter keeps refusing this replica's membership key, or "" if none does.
 func (d *Dials) LastingRefusal() string {
-	for _, failure := range d.UnreachableVoters() {
-		if d.isRefusedBy(failure.GetReplicaId()) {
-			return failure.GetReason()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(d.lastResults)) {
+		if last := d.lastResults[id]; last.failuresInARow >= dialFailureThreshold && errors.Is(last.failure, peer.ErrKeyRefused) {
+			return last.failure.Error()
 		}
 	}
 	return ""

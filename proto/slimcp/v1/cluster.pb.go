@@ -89,7 +89,7 @@ const (
 	Reason_REASON_NO_LEADER               Reason = 90  // the replica that answers knows no leader
 	Reason_REASON_QUORUM_LOST             Reason = 91  // too few voters answer to elect a leader
 	Reason_REASON_REPLICA_CUT_OFF         Reason = 92  // a replica hears no leader, although another member does
-	Reason_REASON_REPLICA_OUTDATED        Reason = 93  // other members refuse a replica's membership key
+	Reason_REASON_REPLICA_OUTDATED        Reason = 93  // other members refuse a replica, since its files are outdated
 	Reason_REASON_REPLICA_FENCED          Reason = 94  // a replica takes no part, since its log conflicts with the others'
 	Reason_REASON_REPLICA_REPAIRED        Reason = 95  // a replica has repaired itself, and keeps a folder with its old files
 	Reason_REASON_LOG_MENDED              Reason = 96  // a replica has replaced damaged entries of its log with a snapshot
@@ -474,7 +474,7 @@ type Contact int32
 const (
 	Contact_CONTACT_UNSPECIFIED Contact = 0
 	Contact_CONTACT_ANSWERS     Contact = 1 // It has described itself.
-	// It runs, but refuses the membership key of the replica that asks, which is outdated.
+	// It runs, but refuses the replica that asks as outdated: its key, its count of starts or its removed id.
 	Contact_CONTACT_REFUSES Contact = 2
 	Contact_CONTACT_SILENT  Contact = 3 // It is down, or cannot be reached.
 )

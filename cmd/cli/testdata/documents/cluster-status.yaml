@@ -1,5 +1,6 @@
 cluster_id: 858d1e69-71c3-4c11-80a9-cba698d5647f
 failure_tolerance: 1
+findings: []
 generation: 2
 index: 120
 leader_id: cp-1-0a1b2c3d
@@ -11,7 +12,7 @@ replica_id: cp-2-00000002
 replicas:
   - address: cp-1.example:50053
     applied_index: 120
-    contact: UNSPECIFIED
+    contact: ANSWERS
     draining: false
     health: healthy
     healthy: true
@@ -26,7 +27,7 @@ replicas:
     version: v1
   - address: cp-2.example:50053
     applied_index: 119
-    contact: UNSPECIFIED
+    contact: ANSWERS
     draining: false
     health: healthy
     healthy: true
@@ -42,7 +43,7 @@ replicas:
     version: v1
   - address: cp-3.example:50053
     applied_index: 0
-    contact: UNSPECIFIED
+    contact: SILENT
     draining: false
     health: unreachable
     healthy: false
@@ -56,7 +57,7 @@ replicas:
     version: ""
   - address: cp-4.example:50053
     applied_index: 120
-    contact: UNSPECIFIED
+    contact: ANSWERS
     draining: false
     health: healthy
     healthy: true

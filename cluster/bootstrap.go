@@ -85,6 +85,7 @@ func describeJoinWait(peers *Peers, obstacles *joinObstacles) string {
 // (hashicorp/raft#122, seaweedfs/seaweedfs#10880).
 func (u *automaticBootstrap) tryJoinOrForm(ctx context.Context) {
 	if len(u.options.Peers.Join) == 0 {
+		u.acceptInvitation(ctx)
 		return
 	}
 	others := map[string]joinTarget{} // by replica id
@@ -120,6 +121,16 @@ func (u *automaticBootstrap) tryJoinOrForm(ctx context.Context) {
 		return
 	}
 	u.formCluster(ctx, others)
+}
+
+// acceptInvitation joins through a member that awaits this replica after a repair, if there is one. Without
+// a join list, nothing else tells a replica that has lost its whole directory where its cluster is.
+func (u *automaticBootstrap) acceptInvitation(ctx context.Context) {
+	if address := u.trust.TakeInvitation(); address != "" {
+		if err := u.join(ctx, address); err != nil {
+			u.waitLogger.Info("waiting for a cluster: cannot join", "address", address, "error", err)
+		}
+	}
 }
 
 // joinTarget is an address of the join list, and the address to dial for it: the same, or one of the IP

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
@@ -53,7 +54,12 @@ var (
 	ErrWorkStuck = errors.New("the leader's work of an earlier leadership does not end")
 	// ErrDataDir: the data directory cannot be used.
 	ErrDataDir = raftlog.ErrOpen
+	// ErrDirReplaced: the path of the data directory leads to another one now. It comes with ErrStoreFailed.
+	ErrDirReplaced = datadir.ErrReplaced
 )
+
+// ErrStillNeeded means that the folder of a repair may have changes that its replica lacks.
+var ErrStillNeeded = datadir.ErrStillNeeded
 
 // UnknownOutcomeError reports why the outcome of a command is not known. It matches ErrUnknownOutcome
 // and wraps the cause.

@@ -192,3 +192,8 @@ func (r *Replica) DoubtVoters(ids ...string) { r.dials.Doubt(ids) }
 
 // Notes returns the texts of the replica's findings.
 func (r *Replica) Notes() []string { return r.describe().GetNotes() }
+
+// HangIn makes a write to one of Raft's files take a time.
+func (r *Replica) HangIn(file string, took time.Duration) {
+	_ = r.dir.Calls().Time(file, nil, func() error { <-time.After(took); return nil })
+}

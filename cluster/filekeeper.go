@@ -15,7 +15,8 @@ import (
 const fileCheckPeriod = 2 * time.Second
 
 // fileKeeper notices that the files of a running replica were deleted, replaced or damaged. It writes
-// again what the replica has in memory, which is everything but the log.
+// again what the replica has in memory, which is everything but the log. It stops a replica whose
+// directory another has replaced.
 type fileKeeper struct {
 	dir                   *datadir.Dir
 	life                  *lifetime
@@ -34,7 +35,9 @@ func (k *fileKeeper) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if k.checkLog() {
+		if err := k.dir.CheckReplaced(); err != nil {
+			k.life.fail(err)
+		} else if k.checkLog() {
 			k.repair(ctx)
 		}
 	}
@@ -72,3 +75,7 @@ func (k *fileKeeper) repair(ctx context.Context) {
 		k.limitedLogger.Warn("cannot repair the data directory yet", "error", err)
 	}
 }
+
+// CheckMayWrite returns an error if a path lies in the data directory, and that has been replaced or
+// deleted since the start. Whoever writes a file there asks first.
+func (r *Replica) CheckMayWrite(path string) error { return r.dir.CheckMayWrite(path) }

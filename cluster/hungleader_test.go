@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,6 +36,37 @@ func TestALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAHangAfterASlowWriteCostsTheOfficeAsSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSlowCluster(t)
+		defer bubble.PassAndSettle(time.Minute)
+		c.slow("a", 1750*time.Millisecond)
+		propose(t, c.replicas["a"], register(7))
+		if c.hang("a"); !c.changesResume("b", 5500*time.Millisecond) {
+			t.Error("no change within 5.5 s")
+		}
+	})
+}
+
+// The log takes writes meanwhile, so the replica goes on as a follower.
+func TestAHangInAnotherFileCostsTheLeaderItsOffice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSlowCluster(t)
+		defer bubble.PassAndSettle(time.Minute)
+		a := c.replicas["a"]
+		go a.HangIn("committed", 30*time.Second)
+		if bubble.PassAndSettle(4900 * time.Millisecond); c.leader() != "a" {
+			t.Error("it has lost its office early")
+		}
+		if bubble.PassAndSettle(time.Second); c.leader() == "a" {
+			t.Error("it still leads")
+		}
+		if bubble.PassAndSettle(20 * time.Second); a.Err() != nil || !strings.Contains(a.DiskProblem(), "committed") {
+			t.Errorf("it stops with %v, and says %q", a.Err(), a.DiskProblem())
+		}
+	})
 }
 
 func TestALeaderKeepsItsOfficeInALongWrite(t *testing.T) {

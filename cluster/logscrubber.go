@@ -83,6 +83,7 @@ func (s *logScrubber) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		s.dir.EvictSmallFiles()
 		if !s.hasDamage() {
 			if found, _ := s.scrub(ctx); found != nil {
 				s.report(found)
@@ -110,7 +111,7 @@ func (s *logScrubber) handle(ctx context.Context, damage *raftlog.Damage) {
 	if err := s.takeSnapshot(saving); err != nil && ctx.Err() == nil && s.dir.NewestSnapshot().Index < applied {
 		s.limitedLogger.Warn("cannot save the state of a damaged log yet", "error", err)
 	}
-	if s.stopForRepair != nil && raftlog.DamageIn(damage.Err) != nil { // An error of the disk causes no repair.
+	if s.stopForRepair != nil && raftlog.DamageIn(damage.Err) != nil { // A volume that has failed causes no repair.
 		// The pauses let replicas that have found damage at the same time see each other as unhealthy.
 		if !sleep.For(ctx, fileCheckPeriod) || s.stopForRepair(ctx, damage.Err) || !sleep.For(ctx, fileCheckPeriod) {
 			return

@@ -52,6 +52,9 @@ func (m *membership) confirmRepair(ctx context.Context, request *slimcppb.Confir
 	if err != nil {
 		return "", err
 	}
+	if lack := lackOfRoom(request.FreeBytes, m.dir.RoomForCopy()); lack != "" {
+		return "", refusef("there is no room for a second copy of its files: it %s", lack)
+	}
 	if err := m.poller.checkMajorityWithout(ctx, old.ReplicaID); err != nil {
 		return "", fmt.Errorf("%w%.0w", err, errNotYet)
 	}
@@ -108,9 +111,15 @@ func (m *membership) memberToRepair(ctx context.Context, request *slimcppb.Confi
 	return old, nil
 }
 
+// awaitsSuccessor reports whether a leader has confirmed a member's repair, and the member has not returned.
+func awaitsSuccessor(view *fsm.View, id string) bool {
+	record, ok := view.Replica(id)
+	return ok && strings.HasPrefix(record.Failure, repairPrefix)
+}
+
 // recordRepair puts a repair and its cause into the events and the audit history, which outlast the bad disk.
 func (m *membership) recordRepair(ctx context.Context, old Member, cause string) {
-	if record, ok := m.store.View().Replica(old.ReplicaID); ok && strings.HasPrefix(record.Failure, repairPrefix) {
+	if awaitsSuccessor(m.store.View(), old.ReplicaID) {
 		return // It asks again, as when its disk is full.
 	}
 	m.logger.Warn("confirmed that a replica may set its files aside and join again", "replica", old.ReplicaID, "cause", cause)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/internal/sleep"
@@ -40,7 +41,7 @@ func (w *repairWatch) findCause() error {
 	}
 	// An image from before a removal lacks the membership key that the removal has made.
 	if refusal := w.dials.LastingRefusal(); refusal != "" && w.raft.leaderID() == "" {
-		return errors.New(refusal)
+		return errs.FromRemote(refusal, peer.ErrKeyRefused)
 	}
 	return nil
 }
@@ -89,10 +90,14 @@ func (w *repairWatch) ask(ctx context.Context, witness *slimcppb.Witness) (*slim
 		contacts.add(member.Address)
 	}
 	contacts.add(peers.Join...)
-	return askForRepair(ctx, w.network, contacts.list(), &slimcppb.ConfirmRepairRequest{
+	request := &slimcppb.ConfirmRepairRequest{
 		Caller: &slimcppb.JoinRequest{
 			ReplicaId: w.raft.ownID, BootId: w.bootID, Advertise: peers.Advertise, Version: w.options.Version, Schema: w.store.Schema(),
 		},
 		ClusterId: w.dir.OwnOrJoiningClusterID(), Witness: witness,
-	})
+	}
+	if !w.dir.Log.IsDeleted() { // Otherwise its room is free only when the process has ended.
+		request.FreeBytes = w.dir.FreeBytes()
+	}
+	return askForRepair(ctx, w.network, contacts.list(), request)
 }

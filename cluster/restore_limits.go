@@ -109,7 +109,9 @@ func (r *Replica) awaitHopelessRestore(ctx context.Context, size int64) error {
 				failing = append(failing, voter.ReplicaID)
 			}
 		}
-		switch {
+		switch file, took := r.dir.Calls().Hung(); {
+		case took >= diskWriteTimeout:
+			return fmt.Errorf("a write to %s has taken longer than %s", file, diskWriteTimeout)
 		case waited >= installGrace && len(voters)-len(failing) <= len(voters)/2:
 			return fmt.Errorf("%s cannot store the snapshot: see their logs", strings.Join(failing, ", "))
 		case waited >= limit:

@@ -76,7 +76,7 @@ func (s *Server) openAuditFile(path string) hclog.Logger {
 	}
 	out := s.stdStreamFor(path)
 	if out == nil {
-		file := &errorLoggingFile{File: logging.File{Path: path, MaxSize: s.settings.Audit.MaxSize}, logger: s.logger}
+		file := &errorLoggingFile{File: logging.File{Path: path, MaxSize: s.settings.Audit.MaxSize}, checkMayWrite: s.replica.CheckMayWrite, logger: s.logger}
 		out, s.audit.files = file, append(s.audit.files, file)
 	}
 	writer := logging.NewWriter(out)
@@ -88,8 +88,9 @@ func (s *Server) openAuditFile(path string) hclog.Logger {
 // again. Only one goroutine writes to it.
 type errorLoggingFile struct {
 	logging.File
-	logger  hclog.Logger
-	failing bool
+	checkMayWrite func(path string) error
+	logger        hclog.Logger
+	failing       bool
 	// writeBegan is when the write in progress began, or nil. A write has no timeout, since the lines
 	// behind it wait in their queue, and outlast a short outage there.
 	writeBegan atomic.Pointer[time.Time]
@@ -98,7 +99,10 @@ type errorLoggingFile struct {
 func (f *errorLoggingFile) Write(line []byte) (int, error) {
 	f.writeBegan.Store(new(time.Now()))
 	defer f.writeBegan.Store(nil)
-	n, err := f.File.Write(line)
+	n, err := 0, f.checkMayWrite(f.Path)
+	if err == nil {
+		n, err = f.File.Write(line)
+	}
 	switch {
 	case err != nil && !f.failing:
 		f.logger.Error("cannot write an audit file, so its lines are lost: make it writable for this process", "file", f.Path, "error", err)

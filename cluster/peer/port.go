@@ -53,6 +53,8 @@ type Options struct {
 	// Hello returns the message with which this replica identifies itself on a connection. The port
 	// fills in the kind of connection and the protocol version.
 	Hello func() *slimcppb.Hello
+	// AwaitsSuccessor, if not nil, reports whether a replica that is dialled is to return under a new id.
+	AwaitsSuccessor func(replicaID string) bool
 	// LastIndex returns the last index of this replica's log, which is sent in the answer to a hello.
 	// If it is nil, no index is sent.
 	LastIndex func() uint64
@@ -388,6 +390,7 @@ func (p *Port) DialAsNonMember(ctx context.Context, address string) (net.Conn, *
 func (p *Port) newHello(kind slimcppb.ConnectionKind, wanted string) *slimcppb.Hello {
 	hello := p.options.Hello()
 	hello.Protocol, hello.Kind, hello.WantedReplicaId = Protocol, kind, wanted
+	hello.AwaitsSuccessor = p.options.AwaitsSuccessor != nil && p.options.AwaitsSuccessor(wanted)
 	hello.Challenge = newChallenge(p.options.Keys.Newest())
 	return hello
 }

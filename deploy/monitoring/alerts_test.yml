@@ -160,7 +160,7 @@ tests:
           - exp_labels: {severity: warning, job: slim-cp, instance: cp-1}
             exp_annotations:
               summary: A replica has repaired its files.
-              description: "Check the disk of cp-1. Its status has the cause."
+              description: "The status of cp-1 has the cause."
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-has-repaired-itself
       - {alertname: SlimCPReplicaRepaired, eval_time: 21m}
 

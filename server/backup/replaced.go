@@ -29,13 +29,14 @@ const (
 type ReplacedStates struct {
 	settings config.Snapshots
 	// queueUpload starts the upload of a state, and returns its URL, or "" if there will be none.
-	queueUpload func(content []byte, info fsm.SnapshotInfo) (url string)
-	logger      hclog.Logger
+	queueUpload   func(content []byte, info fsm.SnapshotInfo) (url string)
+	checkMayWrite func(path string) error
+	logger        hclog.Logger
 }
 
 // NewReplacedStates returns a ReplacedStates that saves beside the scheduled snapshots, and uploads with them.
 func NewReplacedStates(settings config.Snapshots, uploader *Uploader, logger hclog.Logger) *ReplacedStates {
-	return &ReplacedStates{settings: settings, queueUpload: uploader.queueReplaced, logger: logger}
+	return &ReplacedStates{settings: settings, queueUpload: uploader.queueReplaced, checkMayWrite: uploader.replica.CheckMayWrite, logger: logger}
 }
 
 // IsOn reports whether the replica is meant to save the states that restores replace.
@@ -71,6 +72,9 @@ func absolute(path string) string {
 }
 
 func (r *ReplacedStates) write(path string, content []byte) error {
+	if err := r.checkMayWrite(path); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(r.settings.Path, 0o700); err != nil {
 		return err
 	}

@@ -36,14 +36,15 @@ const (
 // Schedule periodically saves the state to files. It runs on every replica, since the machine with the
 // newest file may be the one that is lost.
 type Schedule struct {
-	settings   config.Snapshots
-	view       func() *fsm.View
-	save       func(context.Context, io.Writer) (fsm.SnapshotInfo, error)
-	logger     hclog.Logger
-	now        func() time.Time
-	upToDateAt atomic.Pointer[time.Time] // when the newest file was last known to be current; nil or zero: no file
-	failures   atomic.Uint64
-	problem    atomic.Pointer[string] // why the last attempt has failed; nil if it has not
+	settings      config.Snapshots
+	view          func() *fsm.View
+	save          func(context.Context, io.Writer) (fsm.SnapshotInfo, error)
+	checkMayWrite func(path string) error
+	logger        hclog.Logger
+	now           func() time.Time
+	upToDateAt    atomic.Pointer[time.Time] // when the newest file was last known to be current; nil or zero: no file
+	failures      atomic.Uint64
+	problem       atomic.Pointer[string] // why the last attempt has failed; nil if it has not
 
 	// Only the work of inDirectory uses the fields below.
 	clusterIDByFile map[string]string // caches the cluster id of each file that was read
@@ -62,12 +63,14 @@ type Schedule struct {
 type Source interface {
 	View() *fsm.View
 	SaveSnapshot(context.Context, io.Writer) (fsm.SnapshotInfo, error)
+	// CheckMayWrite returns an error if a path lies in a data directory that is not the replica's any more.
+	CheckMayWrite(path string) error
 }
 
 // NewSchedule returns a schedule that has saved nothing.
 func NewSchedule(replica Source, settings config.Snapshots, logger hclog.Logger) *Schedule {
 	return &Schedule{
-		settings: settings, view: replica.View, save: replica.SaveSnapshot, logger: logger, now: time.Now,
+		settings: settings, view: replica.View, save: replica.SaveSnapshot, checkMayWrite: replica.CheckMayWrite, logger: logger, now: time.Now,
 		clusterIDByFile: map[string]string{},
 	}
 }
@@ -182,6 +185,9 @@ func (s *Schedule) Status() *slimcppb.SnapshotSchedule {
 func (s *Schedule) saveIfChanged(ctx context.Context, isExtra bool) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout()) // so that the wait for a leader ends before it counts as a hang
 	defer cancel()
+	if err := s.checkMayWrite(s.settings.Path); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(s.settings.Path, 0o700); err != nil {
 		return err
 	}
@@ -238,7 +244,11 @@ func (s *Schedule) remove(file string) error {
 
 // removeLeftovers removes the temporary files of a process that was killed. It ignores errors, since
 // those files only cost space.
-func (s *Schedule) removeLeftovers() { _ = durable.RemoveLeftovers(s.settings.Path, "scheduled.*.tmp") }
+func (s *Schedule) removeLeftovers() {
+	if s.checkMayWrite(s.settings.Path) == nil {
+		_ = durable.RemoveLeftovers(s.settings.Path, "scheduled.*.tmp")
+	}
+}
 
 // writeSnapshotFile saves the state in a file whose name has the time, the generation and the index,
 // and returns its path.

@@ -97,6 +97,7 @@ func TestAnIdleClusterIsSavedOnce(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "saved")
 	s := &Schedule{
 		settings: config.Snapshots{Path: dir, Retain: 10}, logger: hclog.NewNullLogger(), now: time.Now, view: store.View, clusterIDByFile: map[string]string{},
+		checkMayWrite: func(string) error { return nil },
 		save: func(_ context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
 			view := store.View()
 			return fsm.SnapshotInfo{Generation: view.Generation(), Index: view.Index()}, view.Snapshot().Write(w)

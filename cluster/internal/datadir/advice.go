@@ -14,6 +14,8 @@ const (
 	setAsideAdvice = "set the data directory aside and let the replica join again"
 	// restartAdvice is for a read or a write that has failed.
 	restartAdvice = "check the disk and its free space, and start the replica again"
+	// reopenAdvice is for a data directory that another has replaced.
+	reopenAdvice = "nothing was changed there: start the replica again, which opens it"
 	// permissionAdvice is for a file that the replica may not use.
 	permissionAdvice = "give the data directory and its files to the replica's user, and start the replica again"
 )

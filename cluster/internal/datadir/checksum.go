@@ -63,28 +63,25 @@ func splitFields(content []byte) (fields map[string]json.RawMessage, sum json.Ra
 }
 
 // writeChecked replaces a JSON file, durably and with a checksum.
-func (f dirPath) writeChecked(name string, record any) error {
+func (o *openedDir) writeChecked(name string, record any) error {
 	content, err := marshalChecked(record)
 	if err != nil {
 		return err
 	}
-	return f.write(name, content)
+	return o.write(name, content)
 }
 
 // rewriteChecked writes a JSON file again, unless it is as writeChecked would leave it.
-func (f dirPath) rewriteChecked(name string, record any) (rewritten bool, err error) {
+func (o *openedDir) rewriteChecked(name string, record any) (rewritten bool, err error) {
 	content, err := marshalChecked(record)
 	if err != nil {
 		return false, err
 	}
-	if stored, err := readSmallFile(f.path(name)); err == nil && bytes.Equal(stored, content) {
+	if stored, err := readSmallFile(o.path(name)); err == nil && bytes.Equal(stored, content) {
 		return false, nil
 	}
-	return true, f.write(name, content)
+	return true, o.write(name, content)
 }
-
-// errDamaged is wrapped by the error for a file whose content is wrong.
-var errDamaged = errors.New("damaged")
 
 // readChecked reads a JSON file. The error is fs.ErrNotExist if there is none, and errDamaged if it
 // cannot be decoded or its checksum is wrong.

@@ -4,10 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,6 +37,7 @@ type commitTracker struct {
 	logger hclog.Logger
 	latest atomic.Pointer[Position]
 
+	root    *openedDir
 	fileMu  sync.Mutex
 	file    *os.File // nil: in memory only
 	written uint64   // the index in the file
@@ -56,10 +55,10 @@ func newCommitTracker() *commitTracker {
 
 // openCommitTracker reads the "committed" file of a data directory, and keeps it up to date until
 // close. A directory of an older version has no such file, and then no entry is known to be committed.
-func openCommitTracker(dir string, logger hclog.Logger) (*commitTracker, error) {
+func openCommitTracker(root *openedDir, logger hclog.Logger) (*commitTracker, error) {
 	c := newCommitTracker()
-	c.logger = logger
-	path := filepath.Join(dir, committedFile)
+	c.root, c.logger = root, logger
+	path := root.path(committedFile)
 	flags := os.O_WRONLY | os.O_CREATE
 	index, err := readCommitted(path)
 	if errors.Is(err, errDamaged) {
@@ -79,15 +78,11 @@ func openCommitTracker(dir string, logger hclog.Logger) (*commitTracker, error) 
 
 // readCommitted returns the index in the file, or 0 if there is no file.
 func readCommitted(path string) (uint64, error) {
-	file, err := os.Open(path)
+	content, err := readSmallFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
 	if err != nil {
-		return 0, err
-	}
-	content, err := io.ReadAll(io.LimitReader(file, committedBytes+1))
-	if err := errors.Join(err, file.Close()); err != nil {
 		return 0, err
 	}
 	if len(content) == 0 { // the file was created, but not written yet
@@ -175,7 +170,7 @@ func (c *commitTracker) runWriter() {
 func (c *commitTracker) withFile(use func(*os.File) error) error {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
-	return use(c.file)
+	return c.root.calls.Time(committedFile, nil, func() error { return use(c.file) })
 }
 
 func (c *commitTracker) writeTo(file *os.File) error {
@@ -194,12 +189,14 @@ func (c *commitTracker) repair() (bool, error) {
 	if index, err := readCommitted(c.file.Name()); err == nil && index == c.written && isInPlace(c.file) {
 		return false, nil
 	}
-	file, err := os.OpenFile(c.file.Name(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return false, err
-	}
-	c.file, file = file, c.file
-	return true, errors.Join(c.writeTo(c.file), file.Close())
+	return true, c.root.change(committedFile, func() error {
+		file, err := c.root.handle.OpenFile(committedFile, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+		if err != nil {
+			return err
+		}
+		c.file, file = file, c.file
+		return errors.Join(c.writeTo(c.file), file.Close())
+	})
 }
 
 // close writes the file for the last time.

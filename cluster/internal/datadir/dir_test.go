@@ -166,14 +166,15 @@ func TestAnUnreadableMarkerStopsTheStart(t *testing.T) {
 
 // A change that did not reach the disk is not seen, and is written by the next try.
 func TestAnIdentityChangesOnlyOnTheDisk(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "missing")
-	identity := newIdentity(dirPath(path), "a")
+	dir, _ := filled(t, t.TempDir(), 0)
+	path, identity := dir.root.String(), dir.Identity
+	must.Succeed(t, os.Rename(path, path+".moved"))
 	if err := identity.AdoptClusterID("x"); !errors.Is(err, raftlog.ErrFailed) || identity.ClusterID() != "" {
 		t.Errorf("without a disk: %v, cluster %q", err, identity.ClusterID())
 	}
-	must.Succeed(t, os.Mkdir(path, 0o700))
+	must.Succeed(t, os.Rename(path+".moved", path))
 	must.Succeed(t, identity.AdoptClusterID("x"))
-	if again, err := loadIdentity(dirPath(path)); err != nil || again.ClusterID() != "x" {
+	if again, err := loadIdentity(dirPath(path)); err != nil || again.ClusterID != "x" {
 		t.Errorf("the next try is not on the disk: %v", err)
 	}
 }

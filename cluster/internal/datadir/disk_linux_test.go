@@ -36,7 +36,7 @@ func TestARestoreThatCannotBeRecordedLeavesNoRecord(t *testing.T) {
 	dir, _ := filled(t, t.TempDir(), 3)
 	var err, failure error
 	dir.snapshots.fail = func(err error) { failure = err }
-	withoutDirSync(t, string(dir.root), func() { err = dir.BeginRestore(1, 3) })
+	withoutDirSync(t, dir.root.String(), func() { err = dir.BeginRestore(1, 3) })
 	if errors.Is(err, os.ErrPermission) && failure == nil && !dir.root.exists(restoreFile) {
 		t.Skip("another user cannot reach the temporary directory:", err)
 	}
@@ -57,7 +57,7 @@ func TestASnapshotThatDoesNotFitOnTheDiskIsRemoved(t *testing.T) {
 	_, err = sink.Write(make([]byte, 2<<20))
 	must.Succeed(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
 	_ = sink.Cancel()
-	if left, _ := os.ReadDir(string(dir.snapshots.folders)); err == nil || len(left) > 0 {
+	if left, _ := os.ReadDir(dir.root.path(snapshotsDir)); err == nil || len(left) > 0 {
 		t.Errorf("the write ends with %v, and leaves %v", err, left)
 	}
 }
@@ -70,7 +70,7 @@ func TestASnapshotThatCanNeitherBeFinishedNorRemovedStopsTheReplica(t *testing.T
 	sink, err := dir.Snapshots.Create(raft.SnapshotVersionMax, 3, 1, raft.Configuration{}, 1, transport)
 	must.Succeed(t, err)
 	folders := dir.snapshots.folders
-	must.Succeed(t, errors.Join(os.RemoveAll(string(folders)), os.WriteFile(string(folders), nil, 0o600)))
+	must.Succeed(t, errors.Join(os.RemoveAll(folders.root.path(snapshotsDir)), os.WriteFile(folders.root.path(snapshotsDir), nil, 0o600)))
 	if err := sink.Close(); err == nil || !errors.Is(failure, raftlog.ErrFailed) {
 		t.Errorf("it ends with %v, and the replica stops with %v", err, failure)
 	}

@@ -15,7 +15,8 @@
 //
 // Package server adds saved/, denials.log and import.tmp/.
 //
-// Open checks each file, and that the files fit together. Mend does so for a running replica.
+// Open checks each file, and that the files fit together. Mend does so for a running replica. A process
+// changes only the directory that it has opened, wherever the path leads later (openedDir).
 //
 // A Dir without a path keeps everything in memory. The type Stopped is the directory of a replica that
 // is not running.

@@ -40,7 +40,7 @@ func (d *Dir) FenceForConflict(finding string) error {
 // in-memory log is returned unchanged. raftnet.Gate already refuses a leader's requests that would do
 // so, but it runs before Raft's main loop has finished the earlier requests.
 func (d *Dir) ProtectCommitted(logs raft.LogStore) raft.LogStore {
-	if d.root == "" {
+	if d.root.isInMemory() {
 		return logs
 	}
 	return &committedGuardLogs{LogStore: logs, dir: d}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/google/uuid"
 
@@ -18,10 +19,11 @@ const identityFile = "identity.json"
 // The replica id is generated with the data directory and never changes, even if the replica is
 // renamed.
 type Identity struct {
-	dir dirPath
+	dir *openedDir
 
-	mu     sync.Mutex
-	record identityRecord
+	writeMu sync.Mutex
+	// record is read without the lock, since every request needs the ids while a write may hang.
+	record atomic.Pointer[identityRecord]
 }
 
 type identityRecord struct {
@@ -39,35 +41,34 @@ type identityRecord struct {
 	MaxTerm uint64 `json:"max_term,omitempty"`
 }
 
-func newIdentity(dir dirPath, name string) *Identity {
+func (r identityRecord) ownOrJoiningClusterID() string { return cmp.Or(r.ClusterID, r.Joining) }
+
+func newIdentity(dir *openedDir, name string) *Identity {
 	id := uuid.New()
-	return &Identity{dir: dir, record: identityRecord{
-		ReplicaID: fmt.Sprintf("%s-%x", name, id[:4]),
-	}}
+	return identityOf(dir, identityRecord{ReplicaID: fmt.Sprintf("%s-%x", name, id[:4])})
+}
+
+func identityOf(dir *openedDir, record identityRecord) *Identity {
+	i := &Identity{dir: dir}
+	i.record.Store(&record)
+	return i
 }
 
 // loadIdentity returns an error that is fs.ErrNotExist if the directory has no
 // identity yet.
-func loadIdentity(dir dirPath) (*Identity, error) {
-	i := &Identity{dir: dir}
-	err := dir.readChecked(identityFile, &i.record)
-	if errors.Is(err, errDamaged) {
-		return nil, raftlog.Damaged(fmt.Errorf("%w: %w", raftlog.ErrOpen, err))
+func loadIdentity(dir dirPath) (record identityRecord, err error) {
+	switch err := dir.readChecked(identityFile, &record); {
+	case errors.Is(err, errDamaged):
+		return record, raftlog.Damaged(fmt.Errorf("%w: %w", raftlog.ErrOpen, err))
+	case err != nil:
+		return record, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
+	case record.ReplicaID == "":
+		return record, raftlog.Damaged(fmt.Errorf("%w: %s is damaged: replica_id is missing", raftlog.ErrOpen, dir.path(identityFile)))
 	}
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
-	}
-	if i.record.ReplicaID == "" {
-		return nil, raftlog.Damaged(fmt.Errorf("%w: %s is damaged: replica_id is missing", raftlog.ErrOpen, dir.path(identityFile)))
-	}
-	return i, nil
+	return record, nil
 }
 
-func (i *Identity) get() identityRecord {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return i.record
-}
+func (i *Identity) get() identityRecord { return *i.record.Load() }
 
 // ReplicaID returns the replica's id: its name and eight hexadecimal digits.
 func (i *Identity) ReplicaID() string { return i.get().ReplicaID }
@@ -81,10 +82,7 @@ func (i *Identity) JoiningClusterID() string { return i.get().Joining }
 
 // OwnOrJoiningClusterID returns the id of the cluster that the replica is a member of or is
 // joining, empty if there is none.
-func (i *Identity) OwnOrJoiningClusterID() string {
-	record := i.get()
-	return cmp.Or(record.ClusterID, record.Joining)
-}
+func (i *Identity) OwnOrJoiningClusterID() string { return i.get().ownOrJoiningClusterID() }
 
 // BootCount returns how often the replica has been started, including the current start.
 func (i *Identity) BootCount() uint64 { return i.get().Boots }
@@ -121,9 +119,9 @@ func (i *Identity) allowTerm(term uint64) error {
 
 // repairIdentity writes the file again if it differs from the identity in memory.
 func (i *Identity) repairIdentity() (bool, error) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return i.dir.rewriteChecked(identityFile, i.record)
+	i.writeMu.Lock()
+	defer i.writeMu.Unlock()
+	return i.dir.rewriteChecked(identityFile, i.get())
 }
 
 // AdoptClusterID stores the state's cluster id if the directory has none yet, and returns an error if
@@ -148,15 +146,15 @@ func (i *Identity) AdoptClusterID(clusterID string) error {
 
 // update changes the stored identity. The change becomes visible only after it is on the disk.
 func (i *Identity) update(change func(*identityRecord) error) error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	record := i.record
-	if err := change(&record); err != nil || record == i.record {
+	i.writeMu.Lock()
+	defer i.writeMu.Unlock()
+	record := i.get()
+	if err := change(&record); err != nil || record == i.get() {
 		return err
 	}
 	if err := i.dir.writeChecked(identityFile, record); err != nil {
 		return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
 	}
-	i.record = record
+	i.record.Store(&record)
 	return nil
 }

@@ -59,7 +59,7 @@ func (m *marker) load(path, fallback string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, errDamaged) {
 		return fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
 	m.set(cmp.Or(strings.TrimSpace(string(content)), fallback), func([]byte) {})
@@ -67,7 +67,7 @@ func (m *marker) load(path, fallback string) error {
 }
 
 // repair writes the marker's file again if the marker is set and the file is gone.
-func (m *marker) repair(root dirPath, name string) (bool, error) {
+func (m *marker) repair(root *openedDir, name string) (bool, error) {
 	reason := reasonOf(&m.persistedReason)
 	if reason == "" || root.exists(name) {
 		return false, nil

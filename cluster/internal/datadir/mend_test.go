@@ -104,7 +104,7 @@ func TestDeletedVerdictsAreWrittenAgain(t *testing.T) {
 func TestSnapshotsAloneAreNoNewDirectory(t *testing.T) {
 	dir := withSnapshots(t, 5)
 	must.Succeed(t, errors.Join(dir.Close(), dir.root.remove(identityFile), dir.root.remove(raftlog.FileName)))
-	if _, _, err := open(t, string(dir.root)); err == nil || !strings.Contains(err.Error(), "no "+identityFile) {
+	if _, _, err := open(t, dir.root.String()); err == nil || !strings.Contains(err.Error(), "no "+identityFile) {
 		t.Errorf("the start ends with %v", err)
 	}
 }

@@ -40,7 +40,7 @@ func (s *Stopped) Rewrite(
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
 	begun := pendingRecovery{Index: index}
-	names, err := d.snapshots.folders.names()
+	names, err := d.root.snapshotNames()
 	for _, name := range names {
 		begun.Snapshots = append(begun.Snapshots, name.id)
 	}
@@ -76,7 +76,7 @@ func (d *Dir) resolvePendingRecovery() error {
 	if err != nil {
 		return fmt.Errorf("%w: %w; use the copy that the recovery has made beside the data directory", raftlog.ErrOpen, err)
 	}
-	names, namesErr := d.snapshots.folders.names()
+	names, namesErr := d.root.snapshotNames()
 	end, endErr := d.Log.Logs.LastIndex()
 	err = errors.Join(namesErr, endErr)
 	i := slices.IndexFunc(names, func(name snapshotName) bool { return !slices.Contains(begun.Snapshots, name.id) })

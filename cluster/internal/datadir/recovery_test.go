@@ -74,7 +74,7 @@ func TestAnInterruptedRecoveryTakesEffectWhollyOrNotAtAll(t *testing.T) {
 // moveToTheFuture gives the only snapshot the name that a clock in the year 2286 would have given it.
 func moveToTheFuture(t *testing.T, folders snapshotFolders) {
 	t.Helper()
-	names, err := folders.names()
+	names, err := folders.root.snapshotNames()
 	must.Succeed(t, err)
 	old, id := names[0].id, "1-3-9999999999999"
 	meta, err := os.ReadFile(folders.path(old, metaFile))
@@ -101,7 +101,7 @@ func TestEachRecoveryHasItsOwnCopy(t *testing.T) {
 func TestALaterRecoveryOfAnOlderVersionStays(t *testing.T) {
 	dir := withSnapshots(t, 5, 9)
 	must.Succeed(t, errors.Join(dir.root.writeChecked(recoveryFile, pendingRecovery{Index: 5, LogEnd: 5}), dir.Log.Logs.DeleteRange(1, 5), dir.Close()))
-	if again, _ := filled(t, string(dir.root), 0); again.NewestSnapshot().Index != 9 {
+	if again, _ := filled(t, dir.root.String(), 0); again.NewestSnapshot().Index != 9 {
 		t.Errorf("the newest snapshot is at %v", again.NewestSnapshot())
 	}
 }
@@ -113,7 +113,7 @@ func TestARecoveryIsFinishedAfterItHasDeletedTheLog(t *testing.T) {
 	dir.Fence("a reason")
 	must.Succeed(t, errors.Join(dir.root.writeChecked(recoveryFile, pendingRecovery{Index: 5, LogEnd: 5}), dir.Log.Logs.DeleteRange(1, 5)))
 	must.Succeed(t, dir.Close())
-	if again, _ := filled(t, string(dir.root), 0); again.FenceReason() != "" {
+	if again, _ := filled(t, dir.root.String(), 0); again.FenceReason() != "" {
 		t.Error("it is still fenced")
 	}
 }

@@ -1,10 +1,12 @@
 package datadir
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc64"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/diskread"
 	"github.com/slim-cp/slim-cp/internal/files/durable"
 )
 
@@ -46,16 +49,21 @@ func newestFirst(a, b snapshotName) int {
 	return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index), cmp.Compare(b.id, a.id))
 }
 
-// snapshotFolders is the path of the directory that has the snapshots' folders.
-type snapshotFolders string
-
-func (f snapshotFolders) path(id string, file ...string) string {
-	return filepath.Join(append([]string{string(f), id}, file...)...)
+// snapshotFile returns the name, in the data directory, of a snapshot's folder or of a file in it.
+func snapshotFile(id string, file ...string) string {
+	return filepath.Join(append([]string{snapshotsDir, id}, file...)...)
 }
 
-// names lists the finished snapshots, damaged or not, with the newest first.
-func (f snapshotFolders) names() ([]snapshotName, error) {
-	entries, err := os.ReadDir(string(f))
+// snapshotFolders are the folders of the snapshots in a data directory.
+type snapshotFolders struct{ root *openedDir }
+
+func (f snapshotFolders) path(id string, file ...string) string {
+	return f.root.path(snapshotFile(id, file...))
+}
+
+// snapshotNames lists the finished snapshots, damaged or not, with the newest first.
+func (f dirPath) snapshotNames() ([]snapshotName, error) {
+	entries, err := os.ReadDir(f.path(snapshotsDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -114,22 +122,40 @@ func (f snapshotFolders) readMeta(name snapshotName) (*raft.SnapshotMeta, error)
 	return meta, nil
 }
 
+// checkState reads a snapshot's state from the disk, and compares it with the CRC in its metadata.
+func (f snapshotFolders) checkState(id string) error {
+	content, err := readSmallFile(f.path(id, metaFile))
+	if err != nil {
+		return err
+	}
+	var stored struct{ CRC []byte }
+	if err := json.Unmarshal(content, &stored); err != nil {
+		return fmt.Errorf("%s: %w", metaFile, err)
+	}
+	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
+	if err := diskread.Copy(sum, f.path(id, stateFile)); err != nil {
+		return fmt.Errorf("%s: %w", stateFile, err)
+	}
+	if !bytes.Equal(sum.Sum(nil), stored.CRC) {
+		return fmt.Errorf("%s: %w", stateFile, errChecksum)
+	}
+	return nil
+}
+
 // addMetaSum gives a snapshot its checksum, unless it has one.
 func (f snapshotFolders) addMetaSum(folder string, meta *raft.SnapshotMeta) error {
 	path := f.path(folder, metaSumFile)
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return durable.WriteFile(path, metaSum(meta))
+	// The folder of the snapshots may be a link that leaves the data directory, so this goes by its path.
+	return f.root.change(snapshotFile(folder, metaSumFile), func() error { return durable.WriteFile(path, metaSum(meta)) })
 }
 
-// fileStamps returns the sizes and times of a snapshot's files, which change when somebody writes,
-// replaces or deletes one.
+// fileStamps returns the stamps of a snapshot's files.
 func (f snapshotFolders) fileStamps(id string) (stamps string) {
 	for _, file := range []string{stateFile, metaFile, metaSumFile} {
-		if info, err := os.Stat(f.path(id, file)); err == nil {
-			stamps += fmt.Sprintln(file, info.Size(), info.ModTime().UnixNano())
-		}
+		stamps += f.root.stamp(snapshotFile(id, file))
 	}
 	return stamps
 }
@@ -137,23 +163,27 @@ func (f snapshotFolders) fileStamps(id string) (stamps string) {
 // discard deletes a snapshot that was not finished. After a failed write the library leaves its folder,
 // and leaves its state open. That would keep a full disk full, so the state is emptied first.
 func (f snapshotFolders) discard(id string) error {
-	_ = os.Truncate(f.path(id+unfinishedSuffix, stateFile), 0) // It is gone unless a write has failed.
-	return os.RemoveAll(f.path(id + unfinishedSuffix))
+	return f.root.change(snapshotFile(id), func() error {
+		_ = os.Truncate(f.path(id+unfinishedSuffix, stateFile), 0) // It is gone unless a write has failed.
+		return os.RemoveAll(f.path(id + unfinishedSuffix))
+	})
 }
 
 // remove deletes a snapshot, if it is there. It renames the folder first, since a snapshot that a crash
 // has left half deleted would count as damaged.
 func (f snapshotFolders) remove(id string) error {
 	unfinished := f.path(id + unfinishedSuffix)
-	err := os.Rename(f.path(id), unfinished)
+	err := f.root.change(snapshotFile(id), func() error {
+		if err := os.Rename(f.path(id), unfinished); err != nil {
+			return err
+		}
+		if err := durable.SyncDir(f.root.path(snapshotsDir)); err != nil {
+			return err
+		}
+		return os.RemoveAll(unfinished)
+	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err == nil {
-		err = durable.SyncDir(string(f))
-	}
-	if err != nil {
-		return err
-	}
-	return os.RemoveAll(unfinished)
+	return err
 }

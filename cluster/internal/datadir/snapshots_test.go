@@ -69,7 +69,7 @@ func TestALogMustFitItsNewestSnapshot(t *testing.T) {
 		dir.RecordApplied(c.committed, 1)
 		must.Succeed(t, errors.Join(dir.Log.Stable.SetUint64(keyCurrentTerm, 2), writeSnapshot(dir.Snapshots, c.snapshot, "state")))
 		must.Succeed(t, errors.Join(dir.Log.Logs.DeleteRange(0, c.deletedEntries), dir.Close()))
-		if _, _, err := open(t, string(dir.root)); (err != nil) != (c.refusal != "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+		if _, _, err := open(t, dir.root.String()); (err != nil) != (c.refusal != "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 			t.Errorf("%s: the start ends with %v", name, err)
 		}
 	}
@@ -78,7 +78,7 @@ func TestALogMustFitItsNewestSnapshot(t *testing.T) {
 func TestADamagedOlderSnapshotMakesNoNewOneDue(t *testing.T) {
 	dir := withSnapshots(t, 2, 4)
 	must.Succeed(t, errors.Join(os.Remove(dir.snapshots.folders.path(listed(t, dir)[1], stateFile)), dir.Close()))
-	if again, _ := filled(t, string(dir.root), 0); again.SnapshotDamage() != nil || len(listed(t, again)) != 1 {
+	if again, _ := filled(t, dir.root.String(), 0); again.SnapshotDamage() != nil || len(listed(t, again)) != 1 {
 		t.Errorf("Raft sees %v, and the damage is %v", listed(t, again), again.SnapshotDamage())
 	}
 }
@@ -93,7 +93,7 @@ func TestMetadataWithoutAChecksumIsCheckedAsFarAsPossible(t *testing.T) {
 		folders, id := dir.snapshots.folders, listed(t, dir)[0]
 		must.Succeed(t, errors.Join(dir.Close(), os.Remove(folders.path(id, metaSumFile))))
 		replaceIn(t, folders.path(id, metaFile), old, changed)
-		if _, _, err := open(t, string(dir.root)); !errors.Is(err, errDamaged) {
+		if _, _, err := open(t, dir.root.String()); !errors.Is(err, errDamaged) {
 			t.Errorf("with %s the start ends with %v", changed, err)
 		}
 	}
@@ -114,14 +114,14 @@ func TestASnapshotWithoutAValidStateIsDeletedOnlyIfItIsNew(t *testing.T) {
 		dir := withSnapshots(t, 2, 4)
 		if !isNew {
 			must.Succeed(t, dir.Close())
-			dir, _ = filled(t, string(dir.root), 0)
+			dir, _ = filled(t, dir.root.String(), 0)
 		}
 		ids := listed(t, dir)
 		_, state, err := dir.Snapshots.Open(ids[0])
 		must.Succeed(t, err)
 		RejectSnapshot(state, errors.New("no valid state"))
 		must.Succeed(t, state.Close())
-		stays := dirPath(dir.snapshots.folders).exists(ids[0])
+		stays := dir.root.exists(snapshotFile(ids[0]))
 		if !slices.Equal(listed(t, dir), ids[1:]) || stays == isNew || (dir.NewestSnapshot().Index == 2) != isNew {
 			t.Errorf("new: %t; Raft sees %v, the folder stays: %t, the newest is %v", isNew, listed(t, dir), stays, dir.NewestSnapshot())
 		}

@@ -39,20 +39,17 @@ func witnessIn(logs raft.LogStore, committed uint64) *slimcppb.Witness {
 	return witness
 }
 
-// storedWitness returns the witness of a directory that is not open, as far as its files can be read.
-func storedWitness(root dirPath) *slimcppb.Witness {
-	if fence, _ := readSmallFile(root.path(fencedFile)); strings.HasPrefix(string(fence), fenceDroppedRestore) {
+// storedWitness returns the witness of a directory that is not in use, as far as its files can be read. log
+// is nil if that file cannot.
+func (f dirPath) storedWitness(log *raftlog.Store) *slimcppb.Witness {
+	if fence, _ := readSmallFile(f.path(fencedFile)); strings.HasPrefix(string(fence), fenceDroppedRestore) {
 		return &slimcppb.Witness{DroppedGeneration: new(uint64(0))}
 	}
-	committed, _ := readCommitted(root.path(committedFile)) // It is 0 after an error.
-	path := root.path(raftlog.FileName)
-	if _, err := raftlog.Check(path); err == nil {
-		if log, err := raftlog.OpenChecked(path, true); err == nil {
-			defer func() { _ = log.Close() }()
-			return witnessIn(log.Logs, committed)
-		}
+	committed, _ := readCommitted(f.path(committedFile)) // It is 0 after an error.
+	if log == nil {
+		return &slimcppb.Witness{CommittedIndex: committed}
 	}
-	return &slimcppb.Witness{CommittedIndex: committed}
+	return witnessIn(log.Logs, committed)
 }
 
 // Lacks returns what a leader with this log and a state of a generation lacks of another replica's
@@ -91,6 +88,6 @@ func (d *Dir) KeepAsOnlyCopy(lacks string) error {
 	return d.root.keepAsOnlyCopy(lacks)
 }
 
-func (f dirPath) keepAsOnlyCopy(lacks string) error {
-	return f.write(fencedFile, []byte(fenceOnlyCopy+": "+lacks+"\n"))
+func (o *openedDir) keepAsOnlyCopy(lacks string) error {
+	return o.write(fencedFile, []byte(fenceOnlyCopy+": "+lacks+"\n"))
 }

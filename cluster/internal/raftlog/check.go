@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"io"
 	"io/fs"
 	"math"
 	"os"
 	"slices"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/diskread"
 )
 
 // This file checks the structure of a log file before bbolt maps it into memory. A read past the end of
@@ -64,7 +67,7 @@ func checkAndMeasure(path string, size *Size) error {
 	if info.Size() == 0 {
 		return nil
 	}
-	check := fileCheck{file: file, fileBytes: uint64(info.Size()), onEntry: func(index uint64, encoded []byte) error {
+	check := fileCheck{file: diskread.Cached{File: file}, fileBytes: uint64(info.Size()), onEntry: func(index uint64, encoded []byte) error {
 		size.add(index, uint64(indexBytes+len(encoded)+elementBytes))
 		return nil
 	}}
@@ -77,7 +80,7 @@ func checkAndMeasure(path string, size *Size) error {
 // fileCheck walks the pages of a log file. It reads the file instead of mapping it, so that a bad
 // sector causes an error and not a crash.
 type fileCheck struct {
-	file         *os.File
+	file         io.ReaderAt
 	fileBytes    uint64
 	pageBytes    uint64
 	pageCount    uint64 // all pages in use have smaller ids

@@ -29,7 +29,7 @@ func DamageIn(err error) error {
 }
 
 // IsOutOfReach reports whether the system has refused access to a file that may well be sound, as for a
-// permission, a lack of descriptors or a failed volume.
+// permission, a lack of descriptors or a failed volume. A bad block is not out of reach: see package diskread.
 func IsOutOfReach(err error) bool {
 	errno, ok := errors.AsType[syscall.Errno](err)
 	return ok && errno != syscall.ENOENT && errno != syscall.ENOTDIR && errno != syscall.EISDIR

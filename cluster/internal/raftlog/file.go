@@ -139,17 +139,13 @@ func (f *logFile) write(commit func() error) error {
 }
 
 // whileUnchanged checks the file, and keeps writes away while it is read.
-func (f *logFile) whileUnchanged(read func(file *os.File, fileBytes int64) error) error {
+func (f *logFile) whileUnchanged(read func() error) error {
 	f.writeMu.Lock()
 	defer f.writeMu.Unlock()
 	if err := f.checkLocked(); err != nil {
 		return err
 	}
-	info, err := f.file.Stat()
-	if err != nil {
-		return err
-	}
-	return read(f.file, info.Size())
+	return read()
 }
 
 // check returns an error if the file is gone or has failed. It does not wait for a write or a scrub,

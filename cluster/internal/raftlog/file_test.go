@@ -84,7 +84,7 @@ func TestAFailedWriteStopsTheReplicaOnlyIfTheEndOfTheLogWasCut(t *testing.T) {
 	for deleted, stops := range map[uint64]bool{1: false, 2: true, 3: false} {
 		path := filepath.Join(t.TempDir(), FileName)
 		var failure error
-		dog := Watchdog{Disk: &Disk{}, Limit: time.Hour, Fail: func(err error) { failure = err }, Logger: hclog.NewNullLogger()}
+		dog := Watchdog{Disk: &Disk{}, Calls: &Calls{}, Limit: time.Hour, Fail: func(err error) { failure = err }, Logger: hclog.NewNullLogger()}
 		logs := dog.Logs(openAt(t, path).Logs)
 		if err := errors.Join(logs.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}), logs.DeleteRange(deleted, deleted), os.Remove(path)); err != nil {
 			t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -127,6 +128,32 @@ func (s *Store) Gone() error {
 		return nil
 	}
 	return loadError(&s.file.gone)
+}
+
+// IsDeleted reports whether the open file has no name any more, so that it ends with the process.
+func (s *Store) IsDeleted() bool {
+	info, err := s.file.file.Stat()
+	return err != nil || info.Sys().(*syscall.Stat_t).Nlink == 0
+}
+
+// RoomForCopy returns the bytes that another replica needs for these entries. bbolt fills its pages by half.
+// Large entries take less, and then the size of this file is the better bound.
+func (s *Store) RoomForCopy() uint64 {
+	room := 2 * s.Size.Bytes()
+	if info, err := s.file.file.Stat(); err == nil {
+		room = min(room, uint64(info.Size()))
+	}
+	return room
+}
+
+// Progress returns a text that changes between the syncs of a write: bbolt syncs the data, then writes a
+// meta page, and syncs that.
+func (s *Store) Progress() string {
+	if s.file == nil {
+		return ""
+	}
+	meta, _ := readMetaPages(s.file.file) // The write reports that error.
+	return string(meta[0][:]) + string(meta[1][:])
 }
 
 // HasFailed reports whether the file refuses every call. It does not touch the disk.

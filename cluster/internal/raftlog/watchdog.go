@@ -15,10 +15,13 @@ import (
 // calls Fail when one takes longer than Limit. A write is never abandoned and retried, since it could
 // still complete and be written twice, so the process has to exit.
 type Watchdog struct {
-	Disk   *Disk
-	Limit  time.Duration
-	Fail   func(error)
-	Logger hclog.Logger
+	Disk  *Disk
+	Calls *Calls
+	// Progress is that of Store, or nil.
+	Progress func() string
+	Limit    time.Duration
+	Fail     func(error)
+	Logger   hclog.Logger
 	// CanDoWithout reports whether the replica goes on although an entry cannot be read. It must not block.
 	CanDoWithout func(index uint64, cause error) bool
 }
@@ -31,7 +34,7 @@ func (w Watchdog) runWatched(what string, atLeast time.Duration, write func() er
 
 // Logs wraps a log store so that the watchdog watches its writes.
 func (w Watchdog) Logs(logs raft.LogStore) raft.LogStore {
-	return &watchedLogs{LogStore: logs, watchdog: w}
+	return &watchedLogs{LogStore: logs, watchdog: w, turn: make(chan struct{}, 1)}
 }
 
 // Stable wraps a stable store so that the watchdog watches its writes.
@@ -44,8 +47,17 @@ func (w Watchdog) Stable(stable raft.StableStore) raft.StableStore {
 type watchedLogs struct {
 	raft.LogStore
 	watchdog Watchdog
+	turn     chan struct{} // full during a write: see timeAlone
 	// endWasCut is true from the deletion of the log's last entry until the next write.
 	endWasCut atomic.Bool
+}
+
+// timeAlone times a write from when it is its turn. New entries may have to wait for a compaction, and
+// two slow writes are no hang.
+func (s *watchedLogs) timeAlone(write func() error) error {
+	s.turn <- struct{}{}
+	defer func() { <-s.turn }()
+	return s.watchdog.Calls.Time(FileName, s.watchdog.Progress, write)
 }
 
 func (s *watchedLogs) DeleteRange(first, last uint64) error {
@@ -53,7 +65,7 @@ func (s *watchedLogs) DeleteRange(first, last uint64) error {
 	if err != nil {
 		return err
 	}
-	if err := s.LogStore.DeleteRange(first, last); err != nil {
+	if err := s.timeAlone(func() error { return s.LogStore.DeleteRange(first, last) }); err != nil {
 		return err
 	}
 	if first <= end && end <= last {
@@ -68,7 +80,9 @@ func (s *watchedLogs) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft
 // log. The library goes on counting the deleted entries then, and would refuse every later request of
 // its leader.
 func (s *watchedLogs) StoreLogs(logs []*raft.Log) error {
-	err := s.watchdog.runWatched("a write to the log", 0, func() error { return s.LogStore.StoreLogs(logs) })
+	err := s.watchdog.runWatched("a write to the log", 0, func() error {
+		return s.timeAlone(func() error { return s.LogStore.StoreLogs(logs) })
+	})
 	s.watchdog.Disk.RecordWrite(err)
 	switch replacesEnd := s.endWasCut.Swap(false); {
 	case err == nil:

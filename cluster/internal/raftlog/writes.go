@@ -19,9 +19,6 @@ const (
 	// slowNoteExpiry is how long after the last write the slow-disk warning ends, so that it does not
 	// stay on an idle cluster.
 	slowNoteExpiry = 15 * time.Minute
-	// minHungWrite is the duration from which a write may count as hung. A write that enlarges the file is
-	// three syncs, so a disk that suddenly takes 1.6 s for each stays below it.
-	minHungWrite = 5 * time.Second
 	// writeTick is how often the write under way is timed. A gap of over two ticks is a pause of the
 	// process, and counts as two.
 	writeTick = 250 * time.Millisecond
@@ -97,14 +94,6 @@ func (w *WriteTimes) Latest() time.Duration {
 		return w.durations[0]
 	}
 	return max(w.durations[0], w.underWay.read())
-}
-
-// Hangs reports whether the write under way has taken minHungWrite, and three times as long as the latest
-// ones. Twice would not do, since a write may have to wait for a compaction.
-func (w *WriteTimes) Hangs() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.underWay != nil && w.underWay.read() >= max(minHungWrite, 3*slices.Max(w.durations[:]))
 }
 
 // SlowFor returns for how long all writes have been slow, or 0 unless the disk counts as slow.

@@ -40,24 +40,6 @@ func TestWriteTimesIncludeTheWriteUnderWay(t *testing.T) {
 	})
 }
 
-func TestWhenAWriteHangs(t *testing.T) {
-	for before, from := range map[time.Duration]time.Duration{time.Millisecond: 5 * time.Second, 3 * time.Second: 9 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			var times WriteTimes
-			take(&times, before)
-			go take(&times, from+time.Second)
-			hangs := ""
-			for _, wait := range []time.Duration{from - time.Millisecond, time.Millisecond, 2 * time.Second} {
-				<-time.After(wait)
-				hangs += fmt.Sprint(times.Hangs(), " ")
-			}
-			if hangs != "false true false " {
-				t.Errorf("after a write of %s: %s", before, hangs)
-			}
-		})
-	}
-}
-
 func TestAStopwatchLeavesOutAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		watch := stopwatch{readAt: time.Now()}

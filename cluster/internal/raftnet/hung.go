@@ -15,13 +15,14 @@ import (
 // for election at once. If that fails, the followers' timeouts begin an election. If the write ends
 // before anybody is elected, the leader goes on.
 
-// errOwnWriteHangs refuses a request of a leader whose write to its log hangs.
-var errOwnWriteHangs = errors.New("this leader's write to its log hangs")
+// errOwnWriteHangs refuses a request of a leader whose write to one of Raft's files hangs.
+var errOwnWriteHangs = errors.New("this leader's write hangs")
 
 // yieldIfHung returns errOwnWriteHangs if this leader's write hangs, and the other voters can elect a
 // leader without it.
 func (t *memberTransport) yieldIfHung(term uint64) error {
-	if !t.gate.Dir.Log.Disk.Times.Hangs() {
+	file, _ := t.gate.Dir.Calls().Hung()
+	if file == "" {
 		return nil
 	}
 	successor, ok := t.chooseSuccessor(term)
@@ -29,7 +30,7 @@ func (t *memberTransport) yieldIfHung(term uint64) error {
 		return nil
 	}
 	if t.yieldedTerm.Swap(term) != term {
-		t.gate.Logger.Warn("this leader's write to its log hangs: leaving the leadership to another", "to", successor.ID)
+		t.gate.Logger.Warn("this leader's write hangs: leaving the leadership to another", "file", file, "to", successor.ID)
 		t.serving.Go(func() {
 			request := &raft.TimeoutNowRequest{RPCHeader: t.gate.ownHeader()}
 			_ = t.TimeoutNow(successor.ID, successor.Address, request, &raft.TimeoutNowResponse{}) // The timeouts remain.

@@ -125,5 +125,16 @@ func (c *Cluster) startReplicas(life context.Context, name string) (outcome devs
 		started, outcome.Replicas = append(started, i), append(outcome.Replicas, each)
 	}
 	outcome.Leader, err = c.awaitLeader(life, started...)
+	// A replica that repairs its files ends, and joins at its next start.
+	ended := slices.DeleteFunc(slices.Clone(started), func(i int) bool { return c.processes[i].Load().isRunning() })
+	if len(ended) == 0 || life.Err() != nil {
+		return outcome, err
+	}
+	for _, i := range ended {
+		if err := c.launch(life, i); err != nil {
+			return outcome, err
+		}
+	}
+	outcome.Leader, err = c.awaitLeader(life, started...)
 	return outcome, err
 }

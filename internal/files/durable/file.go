@@ -8,20 +8,38 @@ import (
 	"path/filepath"
 )
 
+const (
+	temporarySuffix = ".tmp"
+	temporaryFlags  = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
+)
+
 // WriteFile replaces a file atomically, so that a crash leaves the old or the new content. The file's
 // mode is 0600. No other user may be able to write to the directory, since the name of the temporary
 // file is predictable.
-func WriteFile(path string, content []byte) (err error) {
-	temporary := path + ".tmp"
-	file, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+func WriteFile(path string, content []byte) error {
+	file, err := os.OpenFile(path+temporarySuffix, temporaryFlags, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(content)
-	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
+	return fillAndRename(file, path, content)
+}
+
+// WriteFileIn is like WriteFile, for a file below a directory that is open. If the directory's path leads
+// to another directory by now, it fails and changes nothing there.
+func WriteFileIn(dir *os.Root, name string, content []byte) error {
+	file, err := dir.OpenFile(name+temporarySuffix, temporaryFlags, 0o600)
+	if err != nil {
 		return err
 	}
-	if err := os.Rename(temporary, path); err != nil {
+	return fillAndRename(file, filepath.Join(dir.Name(), name), content)
+}
+
+func fillAndRename(temporary *os.File, path string, content []byte) error {
+	_, err := temporary.Write(content)
+	if err := errors.Join(err, temporary.Sync(), temporary.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(path+temporarySuffix, path); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))

@@ -234,9 +234,12 @@ type Hello struct {
 	Boots uint64 `protobuf:"varint,10,opt,name=boots,proto3" json:"boots,omitempty"`
 	// A challenge for the dialler's newest membership key. Absent if it has no key, and so cannot
 	// prove its membership.
-	Challenge     *Challenge `protobuf:"bytes,12,opt,name=challenge,proto3" json:"challenge,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Challenge *Challenge `protobuf:"bytes,12,opt,name=challenge,proto3" json:"challenge,omitempty"`
+	// A leader has confirmed the repair of the wanted replica. A replica of that name without a cluster is its
+	// successor, and joins through the dialler.
+	AwaitsSuccessor bool `protobuf:"varint,13,opt,name=awaits_successor,json=awaitsSuccessor,proto3" json:"awaits_successor,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -344,6 +347,13 @@ func (x *Hello) GetChallenge() *Challenge {
 		return x.Challenge
 	}
 	return nil
+}
+
+func (x *Hello) GetAwaitsSuccessor() bool {
+	if x != nil {
+		return x.AwaitsSuccessor
+	}
+	return false
 }
 
 // Challenge asks the other side to prove that it has a membership key.
@@ -1287,8 +1297,10 @@ type ConfirmRepairRequest struct {
 	// The cluster that the caller's files name; empty if they cannot be read.
 	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// What is wrong with the files.
-	Cause         string   `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
-	Witness       *Witness `protobuf:"bytes,4,opt,name=witness,proto3" json:"witness,omitempty"`
+	Cause   string   `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
+	Witness *Witness `protobuf:"bytes,4,opt,name=witness,proto3" json:"witness,omitempty"`
+	// The room on the caller's disk, which must hold a second copy of its files. Absent if it is not known.
+	FreeBytes     *uint64 `protobuf:"varint,5,opt,name=free_bytes,json=freeBytes,proto3,oneof" json:"free_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1349,6 +1361,13 @@ func (x *ConfirmRepairRequest) GetWitness() *Witness {
 		return x.Witness
 	}
 	return nil
+}
+
+func (x *ConfirmRepairRequest) GetFreeBytes() uint64 {
+	if x != nil && x.FreeBytes != nil {
+		return *x.FreeBytes
+	}
+	return 0
 }
 
 // Witness is what a replica knows to be committed. A leader that lacks it has another history.
@@ -2338,7 +2357,7 @@ var File_proto_slimcp_v1_replica_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/slimcp/v1/replica.proto\x12\tslimcp.v1\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1bproto/slimcp/v1/types.proto\"\xf5\x02\n" +
+	"\x1dproto/slimcp/v1/replica.proto\x12\tslimcp.v1\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1bproto/slimcp/v1/types.proto\"\xa0\x03\n" +
 	"\x05Hello\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12-\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x19.slimcp.v1.ConnectionKindR\x04kind\x12\x1d\n" +
@@ -2353,7 +2372,8 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x11wanted_replica_id\x18\t \x01(\tR\x0fwantedReplicaId\x12\x14\n" +
 	"\x05boots\x18\n" +
 	" \x01(\x04R\x05boots\x122\n" +
-	"\tchallenge\x18\f \x01(\v2\x14.slimcp.v1.ChallengeR\tchallengeJ\x04\b\v\x10\f\">\n" +
+	"\tchallenge\x18\f \x01(\v2\x14.slimcp.v1.ChallengeR\tchallenge\x12)\n" +
+	"\x10awaits_successor\x18\r \x01(\bR\x0fawaitsSuccessorJ\x04\b\v\x10\f\">\n" +
 	"\tChallenge\x12\x1b\n" +
 	"\tkey_index\x18\x01 \x01(\x04R\bkeyIndex\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\fR\x05nonce\"\x19\n" +
@@ -2459,13 +2479,16 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
-	"\tleader_id\x18\x02 \x01(\tR\bleaderId\"\xa9\x01\n" +
+	"\tleader_id\x18\x02 \x01(\tR\bleaderId\"\xdc\x01\n" +
 	"\x14ConfirmRepairRequest\x12.\n" +
 	"\x06caller\x18\x01 \x01(\v2\x16.slimcp.v1.JoinRequestR\x06caller\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x14\n" +
 	"\x05cause\x18\x03 \x01(\tR\x05cause\x12,\n" +
-	"\awitness\x18\x04 \x01(\v2\x12.slimcp.v1.WitnessR\awitness\"\xc5\x01\n" +
+	"\awitness\x18\x04 \x01(\v2\x12.slimcp.v1.WitnessR\awitness\x12\"\n" +
+	"\n" +
+	"free_bytes\x18\x05 \x01(\x04H\x00R\tfreeBytes\x88\x01\x01B\r\n" +
+	"\v_free_bytes\"\xc5\x01\n" +
 	"\aWitness\x12'\n" +
 	"\x0fcommitted_index\x18\x01 \x01(\x04R\x0ecommittedIndex\x12#\n" +
 	"\rcommand_index\x18\x02 \x01(\x04R\fcommandIndex\x12!\n" +
@@ -2678,6 +2701,7 @@ func file_proto_slimcp_v1_replica_proto_init() {
 	file_proto_slimcp_v1_types_proto_init()
 	file_proto_slimcp_v1_replica_proto_msgTypes[3].OneofWrappers = []any{}
 	file_proto_slimcp_v1_replica_proto_msgTypes[6].OneofWrappers = []any{}
+	file_proto_slimcp_v1_replica_proto_msgTypes[11].OneofWrappers = []any{}
 	file_proto_slimcp_v1_replica_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -51,3 +51,6 @@ func Hang(key any) (release func()) {
 	synctest.Wait()
 	return func() { close(released); synctest.Wait() }
 }
+
+// CheckMayWrite allows every path.
+func (BusyReplica) CheckMayWrite(string) error { return nil }

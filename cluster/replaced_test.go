@@ -1,0 +1,217 @@
+package cluster_test
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
+	"github.com/slim-cp/slim-cp/test/rig/must"
+)
+
+// filesBelow returns the files and folders below a directory, by name.
+func filesBelow(tb testing.TB, dir string) map[string]string {
+	tb.Helper()
+	files := map[string]string{}
+	must.Succeed(tb, fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
+		content, _ := os.ReadFile(filepath.Join(dir, name)) // A folder has none.
+		files[name] = string(content)
+		return err
+	}))
+	return files
+}
+
+// replaceDir puts another directory in the place of a replica's, which keeps its files as under a mount. The
+// result fails the test if anything there has changed since.
+func (e *ensemble) replaceDir(name, other string) (wantUntouched func()) {
+	e.tb.Helper()
+	synctest.Wait()
+	dir, before := e.dirs[name], filesBelow(e.tb, other)
+	must.Succeed(e.tb, errors.Join(os.Rename(dir, dir+".covered"), os.Rename(other, dir)))
+	return func() {
+		e.tb.Helper()
+		if after := filesBelow(e.tb, dir); !maps.Equal(before, after) {
+			maps.DeleteFunc(after, func(file, content string) bool { old, ok := before[file]; return ok && old == content })
+			e.tb.Errorf("the other directory has changed, in %d files", len(after))
+		}
+	}
+}
+
+// foreignDir returns the data directory of another cluster's replica c, with a snapshot if asked.
+func foreignDir(t *testing.T, withSnapshot bool) string {
+	t.Helper()
+	e := newEnsemble(t)
+	if e.form("c"); withSnapshot {
+		snapshot(t, e.replicas["c"])
+	}
+	e.kill("c")
+	return e.dirs["c"]
+}
+
+func TestAReplicaStopsWhenItsPathLeadsToAReplicasFiles(t *testing.T) {
+	for name, other := range map[string]func(*testing.T, *ensemble) string{
+		"another cluster's": func(t *testing.T, _ *ensemble) string { return foreignDir(t, true) },
+		"another member's":  func(_ *testing.T, e *ensemble) string { return e.liveImage("b") },
+		"a copy of its own": func(_ *testing.T, e *ensemble) string { return e.liveImage("c") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e := newRepairable(t)
+				files := other(t, e)
+				e.kill("b") // It needs no leader for that.
+				wantUntouched := e.replaceDir("c", files)
+				if stopped := e.awaitStop("c"); !errors.Is(stopped.err, cluster.ErrDirReplaced) || !errors.Is(stopped.err, cluster.ErrStoreFailed) ||
+					cluster.RepairCause(stopped.err) != nil {
+					t.Errorf("it stops with %v", stopped.err)
+				}
+				wantUntouched()
+			})
+		})
+	}
+}
+
+func TestNothingOfAReplicaReachesADirectoryThatHasReplacedItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		c := e.replicas["c"]
+		must.Succeed(t, c.CheckMayWrite(filepath.Join(e.dirs["c"], "saved")))
+		wantUntouched := e.replaceDir("c", e.liveImage("b"))
+		if err := c.Snapshot(t.Context()); err == nil {
+			t.Error("it has written a snapshot")
+		}
+		c.Fence("a test says so")
+		if err := c.CheckMayWrite(filepath.Join(e.dirs["c"], "saved")); !errors.Is(err, cluster.ErrDirReplaced) {
+			t.Errorf("a scheduled snapshot gets %v", err)
+		}
+		must.Succeed(t, c.CheckMayWrite(e.dirs["c"]+"-saved"))
+		bubble.PassAndSettle(time.Minute)
+		wantUntouched()
+	})
+}
+
+func TestAWaitingReplicaLeavesALateVolumeAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		e.killAll()
+		e.start("a")
+		volume := e.dirs["c"]
+		delete(e.dirs, "c")
+		e.start("c", func(o *cluster.Options) { o.Peers.Join = []string{"a:1"} })
+		bubble.PassAndSettle(8 * time.Second)
+		wantUntouched := e.replaceDir("c", volume)
+		e.awaitStop("c")
+		wantUntouched()
+		if !hasNode(read(t, e.start("c")), 1) {
+			t.Error("it lacks a change")
+		}
+	})
+}
+
+// No replica has a join list, so only the members can tell the next start where its cluster is.
+func TestAReplicaThatCannotNoteItsRepairIsInvitedBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		wantUntouched := e.replaceDir("c", t.TempDir())
+		if folder, err := e.repair(e.awaitStop("c")); folder != "" || err != nil {
+			t.Fatalf("the repair ends with %q, %v", folder, err)
+		}
+		wantUntouched()
+		e.start("c")
+		eventually(t, "three healthy voters", func() bool { return e.replicas["c"].Status(t.Context()).FailureTolerance == 1 })
+	})
+}
+
+func TestOnlyTheSuccessorOfARepairedReplicaIsInvited(t *testing.T) {
+	for name, isRepaired := range map[string]bool{"c": false, "other": true} {
+		synctest.Test(t, func(t *testing.T) {
+			e := newRepairable(t)
+			if e.kill("c"); isRepaired {
+				must.Value(e.repair(e.withoutIdentity("c")))
+			}
+			delete(e.dirs, "c")
+			empty := e.start("c", func(o *cluster.Options) { o.Name = name })
+			if bubble.PassAndSettle(30 * time.Second); len(empty.Members()) > 0 {
+				t.Errorf("%s has joined", name)
+			}
+		})
+	}
+}
+
+func TestAReplicaWhoseFilesAreDeletedAndReplacedWaitsForALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		other, c := e.liveImage("b"), e.replicas["c"]
+		e.kill("b")
+		wantUntouched := e.replaceDir("c", other)
+		must.Succeed(t, os.RemoveAll(e.dirs["c"]+".covered"))
+		if bubble.PassAndSettle(time.Minute); c.Err() != nil {
+			t.Fatalf("without a leader it stops with %v", c.Err())
+		}
+		e.start("b")
+		if _, err := e.repair(e.awaitStop("c")); !errors.Is(err, cluster.ErrDirReplaced) {
+			t.Errorf("the repair ends with %v", err)
+		}
+		wantUntouched()
+	})
+}
+
+func TestAVolumeThatIsMountedDuringARepairStaysAsItIs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		volume := e.liveImage("c")
+		e.kill("b")
+		damaged, ended := e.withoutIdentity("c"), make(chan error)
+		go func() {
+			_, err := e.repair(damaged)
+			ended <- err
+		}()
+		wantUntouched := e.replaceDir("c", volume)
+		e.start("b")
+		if err := <-ended; !errors.Is(err, cluster.ErrDirReplaced) {
+			t.Errorf("the repair ends with %v", err)
+		}
+		wantUntouched()
+	})
+}
+
+func TestFilesOfAnotherClusterAreNeverSetAside(t *testing.T) {
+	for name, c := range map[string]struct {
+		copied                string
+		hasSnapshot, losesLog bool
+		reason                string
+	}{
+		"a log":                          {copied: "raft.db", reason: "its files are of cluster"},
+		"a snapshot, beside its own log": {copied: "snapshots", hasSnapshot: true, reason: "some of its files are of cluster"},
+		"a snapshot, without a log":      {copied: "snapshots", hasSnapshot: true, losesLog: true, reason: "its files are of cluster"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				foreign, e := foreignDir(t, c.hasSnapshot), newRepairable(t)
+				e.kill("c")
+				without(c.copied)(t, e.dirs["c"])
+				must.Succeed(t, os.Rename(filepath.Join(foreign, c.copied), filepath.Join(e.dirs["c"], c.copied)))
+				if c.losesLog {
+					without("raft.db")(t, e.dirs["c"])
+				}
+				e.wantNotRepaired(e.withoutIdentity("c"), c.reason)
+			})
+		})
+	}
+}
+
+func TestFilesThatWereCopiedOverARunningReplicasAreNotSetAside(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		other := e.liveImage("b")
+		for _, name := range []string{"raft.db", "identity.json"} {
+			must.Succeed(t, os.Rename(filepath.Join(other, name), filepath.Join(e.dirs["c"], name)))
+		}
+		e.wantNotRepaired(e.awaitStop("c"), cluster.ErrDirReplaced.Error())
+	})
+}

@@ -38,6 +38,22 @@ func rotEntry(t *testing.T, dir string) {
 	overwriteInLog(t, dir, []byte("n4711"), []byte("n4712"))
 }
 
+// rotPages zeroes the page with the entry of node 4711 in the logs of some replicas.
+func (e *ensemble) rotPages(t *testing.T, names ...string) {
+	t.Helper()
+	for i := range 200 { // The first page of entries is not written again.
+		e.waitApplied(propose(t, e.replicas["a"], register(10+i)).Index)
+	}
+	for _, name := range names {
+		content, size := must.Value(os.ReadFile(filepath.Join(e.dirs[name], "raft.db"))), os.Getpagesize()
+		for page := range slices.Chunk(content, size) {
+			if bytes.Contains(page, []byte("n4711")) {
+				overwriteInLog(t, e.dirs[name], page, make([]byte, size))
+			}
+		}
+	}
+}
+
 // newRotting returns a cluster that a leads, with node 4711 in an entry that is not the last.
 func newRotting(t *testing.T) *ensemble {
 	t.Helper()
@@ -154,17 +170,7 @@ func TestARottenVoterStaysWhileTheMajorityNeedsIt(t *testing.T) {
 func TestABadPageStopsNoReplicaThatIsNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newRotting(t)
-		for i := range 200 { // The first page of entries is not written again.
-			e.waitApplied(propose(t, e.replicas["a"], register(10+i)).Index)
-		}
-		for _, name := range []string{"b", "c"} {
-			content, size := must.Value(os.ReadFile(filepath.Join(e.dirs[name], "raft.db"))), os.Getpagesize()
-			for page := range slices.Chunk(content, size) {
-				if bytes.Contains(page, []byte("n4711")) {
-					overwriteInLog(t, e.dirs[name], page, make([]byte, size))
-				}
-			}
-		}
+		e.rotPages(t, "b", "c")
 		bubble.PassAndSettle(2 * time.Minute)
 		propose(t, e.replicas["b"], register(3))
 		if status := e.replicas["a"].Status(t.Context()); status.FailureTolerance != 0 || e.replicas["b"].Err() != nil || e.replicas["c"].Err() != nil {

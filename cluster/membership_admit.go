@@ -77,12 +77,14 @@ func (m *membership) validateJoin(ctx context.Context, request *slimcppb.JoinReq
 		return fmt.Errorf("%w: %s", ErrDuplicate, trust.CopiedDirectoryMessage(id, request.GetAdvertise(), present.Address))
 	}
 	// A removed replica's name is blocked only if certificates are bound to names, since only then is a
-	// name a credential.
-	if name := fsm.ReplicaName(id); !known && m.options.Peers.Identity.Mode == IdentityRequire && view.NameDenied(name) {
+	// name a credential. It is never blocked for the successor of a present member: that member has not been
+	// removed, and autopilot may only be late in allowing the name after an earlier replacement.
+	_, replaces := m.findPredecessor(id, request.GetAdvertise())
+	if name := fsm.ReplicaName(id); !known && !replaces && m.options.Peers.Identity.Mode == IdentityRequire && view.NameDenied(name) {
 		return refusef("a replica named %s was removed, and its certificate may still be valid: "+
 			"run \"slim-cp cluster allow %s\" on a member, then join again", name, name)
 	}
-	if _, replaces := m.findPredecessor(id, request.GetAdvertise()); !known && len(m.raft.members()) >= maxReplicas && (!replaces || len(m.raft.members()) > maxReplicas) {
+	if !known && len(m.raft.members()) >= maxReplicas && (!replaces || len(m.raft.members()) > maxReplicas) {
 		return refusef("the cluster has %d replicas, at most %d are accepted", len(m.raft.members()), maxReplicas)
 	}
 	// The joiner's address may have belonged to another member. That is no obstacle: if the joiner

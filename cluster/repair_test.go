@@ -97,13 +97,13 @@ func newRepairable(t *testing.T) *ensemble {
 }
 
 // withoutIdentity stops a replica, and returns it after a start without its identity.
-func (e *ensemble) withoutIdentity(name string) stopped {
+func (e *ensemble) withoutIdentity(name string, change ...func(*cluster.Options)) stopped {
 	e.tb.Helper()
 	if e.replicas[name] != nil {
 		e.kill(name)
 	}
 	must.Succeed(e.tb, os.WriteFile(filepath.Join(e.dirs[name], "identity.json"), []byte("garbage"), 0o600))
-	return e.startInVain(name)
+	return e.startInVain(name, change...)
 }
 
 func TestAReplicaRepairsItself(t *testing.T) {

@@ -43,6 +43,8 @@ type Status struct {
 	namedPeer string
 	// onlyMissesLeader is true if the only problem is that the member cannot call the leader.
 	onlyMissesLeader bool
+	// onlyLogIsDamaged is true if the only problem is LogDamage, so that the member still commits.
+	onlyLogIsDamaged bool
 	// Ready is true if the member has caught up with its leader and serves nodes.
 	Ready bool
 	// LastIndex and LastTerm identify the member's last log entry. Applied and Generation are the index

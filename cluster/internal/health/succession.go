@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -26,4 +27,17 @@ func (s *Status) WhyCannotLead(last uint64) string {
 		return fmt.Sprintf("it is %d entries behind", last-s.LastIndex)
 	}
 	return ""
+}
+
+// CountDependable returns the number of voters beside a member that is to go, and of those on which the
+// cluster can depend without it. These are the healthy ones.
+//
+// But if that member takes no part in Raft anyway, the cluster depends on the others already. A voter with a
+// damaged log then counts too, since its own repair has to wait for that member's successor.
+func CountDependable(members []Status, goingID string) (voters, dependable int) {
+	others := slices.DeleteFunc(slices.Clone(members), func(m Status) bool { return m.ReplicaID == goingID })
+	takesPart := slices.ContainsFunc(members, func(m Status) bool {
+		return m.ReplicaID == goingID && m.Voter && m.Contact == Answers && m.Corruption == "" && m.DiskProblem == ""
+	})
+	return CountVoters(others, func(m Status) bool { return m.Healthy || m.onlyLogIsDamaged && !takesPart })
 }

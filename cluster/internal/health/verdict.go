@@ -49,6 +49,7 @@ func (o Observer) Judge(m *Status) {
 		m.Reason, m.Problem = slimcppb.Reason_REASON_REPLICA_STOPPING, "it is shutting down"
 	case m.DiskProblem != "" || m.LogDamage != "":
 		m.Reason, m.Problem = slimcppb.Reason_REASON_REPLICA_DISK_FAILED, cmp.Or(m.DiskProblem, m.LogDamage)
+		m.onlyLogIsDamaged = m.DiskProblem == "" && o.findOtherProblem(new(*m)) == ""
 	default:
 		m.setOtherProblem(o.findOtherProblem(m))
 	}

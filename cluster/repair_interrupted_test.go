@@ -1,0 +1,92 @@
+package cluster_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/bubble"
+	"github.com/slim-cp/slim-cp/test/rig/must"
+)
+
+func TestRepairSurvivesABadPageAtASecondReplica(t *testing.T) {
+	for name, c := range map[string]struct {
+		second     string
+		isSetAside bool // when that page goes bad
+	}{
+		"before the leader has confirmed": {"b", false},
+		"before the successor joins":      {"b", true},
+		"at the leader":                   {"a", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e := newRotting(t)
+				damaged := e.withoutIdentity("c")
+				if c.isSetAside {
+					must.Value(e.repair(damaged))
+				}
+				e.rotPages(t, c.second)
+				if bubble.PassAndSettle(time.Minute); e.replicas[c.second].Err() != nil {
+					t.Fatalf("the second stops with %v", e.replicas[c.second].Err())
+				}
+				if !c.isSetAside {
+					must.Value(e.repair(damaged))
+				}
+				e.start("c")
+				bubble.PassAndSettle(time.Minute)
+				e.wantRepaired(e.awaitStop(c.second))
+			})
+		})
+	}
+}
+
+func TestSuccessorThatFailsAtTheRemovalHasASuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		bound := func(o *cluster.Options) {
+			o.Peers.Identity.Mode = cluster.IdentityRequire
+			o.Peers.Autopilot.StabilizationTime = 10 * time.Second // The leader polls every 2 s.
+		}
+		for _, name := range []string{"a", "b", "c"} {
+			e.start(name, bound)
+		}
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		a, old := e.replicas["a"], e.returnEmpty("c", bound)
+		eventually(t, "the old id is barred", func() bool { return a.View().ReplicaRemoved(old) })
+		damaged := e.withoutIdentity("c", bound)
+		if _, err := e.repair(damaged, bound); err != nil || !a.View().NameDenied("c") {
+			t.Fatalf("the repair ends with %v; the name is still blocked: %t", err, a.View().NameDenied("c"))
+		}
+		eventually(t, "the name is allowed while no successor runs", func() bool { return !a.View().NameDenied("c") })
+		e.start("c", bound)
+		e.waitVoters("a", "b", "c")
+	})
+}
+
+func TestLeaderRefusesARepairWithoutRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		for i := range 300 {
+			propose(t, e.replicas["a"], register(10+i))
+		}
+		id, logBytes := e.replicas["c"].ReplicaID(), e.replicas["a"].LogBytes()
+		e.kill("c")
+		leader := slimcppb.NewReplicaServiceClient(e.connAs("a", "", id))
+		for free, lacksRoom := range map[uint64]bool{1<<20 + logBytes/2: true, 1<<20 + 3*logBytes: false} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			_, err := leader.ConfirmRepair(ctx, &slimcppb.ConfirmRepairRequest{
+				Caller: &slimcppb.JoinRequest{ReplicaId: id, Advertise: "c:1", Schema: fsm.SchemaVersion}, FreeBytes: &free,
+			})
+			if cancel(); (err != nil) != lacksRoom || lacksRoom && !strings.Contains(fmt.Sprint(err), "no room for a second copy") {
+				t.Errorf("with %d bytes free the leader answers %v", free, err)
+			}
+		}
+	})
+}

@@ -81,7 +81,7 @@ func newRoot() *cobra.Command {
 	root.AddCommand(newServe(), cli.NewSidecarCommand(versionText()), newDev(), newImport(), manual.NewCommand())
 	root.AddCommand(cli.NewCommands(cli.Options{
 		Dialect: cli.SlimCP,
-		Offline: []*cobra.Command{newRecover()},
+		Offline: []*cobra.Command{newRecover(), newDiscardSetAside()},
 	})...)
 	cli.AddVersion(root, versionText())
 	addHelpGroups(root)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/test/disks/internal/mounts"
 	"github.com/slim-cp/slim-cp/test/disks/internal/volatile"
 	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
@@ -17,6 +18,11 @@ func TestSample(t *testing.T) { newRunner(t, 1, "-run Sample").run(aimedCases())
 // aimedCases aim at faults that a search could miss, and cut the power once in each other step.
 func aimedCases() []testCase {
 	cases := []testCase{
+		// These mostly wait, so they begin first and run beside the others.
+		{name: "flip-on-device", run: deviceFlip{fileSystem: mounts.Ext4}.run},
+		{name: "hung-restore", run: fileHang{work: inRestore, file: statePath, kind: syncs.Sync, want: losesOffice}.run},
+		{name: "second-damage", run: secondFault{stage: afterRemoval, blow: damageAgain, bindsNames: true}.run},
+
 		{name: "failed-sync-1", run: failMetaPage},
 		{name: "failed-sync-2", run: failMetaPage},
 		{name: "dropped-restore", run: dropRestore},

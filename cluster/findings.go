@@ -36,6 +36,9 @@ func (r *Replica) Findings() []Finding {
 			Cause:  fmt.Sprintf("it has mended its log (%v)", mended.Err), Remedy: "check its disk, then restart it",
 		})
 	}
+	if r.repairWatch != nil {
+		findings = append(findings, FindingsOf(slimcppb.Reason_REASON_REPAIR_BLOCKED, r.repairWatch.describeObstacle())...)
+	}
 	if repairs := r.dir.Repairs(); len(repairs) > 0 {
 		findings = append(findings, repairFinding(repairs))
 	}

@@ -1,6 +1,8 @@
 package cluster_test
 
 import (
+	"path/filepath"
+	"os"
 	"context"
 	"fmt"
 	"strings"
@@ -70,6 +72,24 @@ func TestSuccessorThatFailsAtTheRemovalHasASuccessor(t *testing.T) {
 	})
 }
 
+func TestSuccessorThatIsDownForLongStaysWhileVotersAreMissing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		soonDead := func(o *cluster.Options) { o.Peers.Autopilot.DeadAfter = 10 * time.Second }
+		for _, name := range []string{"a", "b"} {
+			e.start(name, soonDead)
+		}
+		e.unite("a", "b")
+		e.waitVoters("a", "b")
+		e.start("c")
+		e.join("c", "a")
+		e.kill("c")
+		if bubble.PassAndSettle(time.Minute); len(e.replicas["a"].Members()) != 3 || e.replicas["a"].Members()[2].Voter {
+			t.Errorf("the members are %v", e.replicas["a"].Members())
+		}
+	})
+}
+
 func TestLeaderRefusesARepairWithoutRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newRepairable(t)
@@ -88,5 +108,22 @@ func TestLeaderRefusesARepairWithoutRoom(t *testing.T) {
 				t.Errorf("with %d bytes free the leader answers %v", free, err)
 			}
 		}
+	})
+}
+
+func TestStatusSaysWhyARunningReplicaDoesNotRepairItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		c, log := e.replicas["c"], filepath.Join(e.dirs["c"], "raft.db")
+		for i := range 3 {
+			must.Succeed(t, os.Mkdir(filepath.Join(e.dirs["c"], fmt.Sprint("set-aside-", i)), 0o700))
+		}
+		isNamed := func() bool {
+			return strings.Contains(strings.Join(c.Notes(), ""), "it does not repair itself: it has done so 3 times")
+		}
+		must.Succeed(t, os.Rename(log, log+".moved"))
+		eventually(t, "the status names the obstacle", isNamed)
+		must.Succeed(t, os.Rename(log+".moved", log))
+		eventually(t, "the obstacle ends with the fault", func() bool { return !isNamed() })
 	})
 }

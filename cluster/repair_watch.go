@@ -18,7 +18,10 @@ import (
 // cluster can do without it. Until then its memory may have the last copy of the state.
 type repairWatch struct {
 	*membership
+	logIsDamaged func() bool
 
+	// obstacle is why the last attempt has not begun a repair; nil while none is needed.
+	obstacle atomic.Pointer[error]
 	// lastWitness is what the replica knew to be committed when it stopped. Its log may be gone by now.
 	lastWitness atomic.Pointer[slimcppb.Witness]
 }
@@ -26,10 +29,22 @@ type repairWatch struct {
 // run looks for the faults that keep a replica out of Raft, until the context ends.
 func (w *repairWatch) run(ctx context.Context) {
 	sleep.EveryAligned(ctx, fileCheckPeriod, func() {
-		if cause := w.findCause(); cause != nil && w.life.failure() == nil {
+		switch cause := w.findCause(); {
+		case cause != nil && w.life.failure() == nil:
 			w.stopIfConfirmed(ctx, cause)
+		case cause == nil && !w.logIsDamaged():
+			w.obstacle.Store(nil)
 		}
 	})
+}
+
+// describeObstacle returns why a replica that needs a repair does not begin one, or "". A replica that may
+// have the only copy of a change says so as its fault.
+func (w *repairWatch) describeObstacle() string {
+	if obstacle := w.obstacle.Load(); obstacle != nil && !errors.Is(*obstacle, datadir.ErrMayBeOnlyCopy) {
+		return "it does not repair itself: " + (*obstacle).Error()
+	}
+	return ""
 }
 
 func (w *repairWatch) findCause() error {
@@ -55,6 +70,7 @@ func (w *repairWatch) stopIfConfirmed(ctx context.Context, cause error) bool {
 	}
 	if err != nil {
 		if ctx.Err() == nil {
+			w.obstacle.Store(&err)
 			w.limitedLogger.Warn("this replica does not repair itself", "reason", err)
 		}
 		return false

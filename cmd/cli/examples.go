@@ -86,6 +86,8 @@ slim-cp cluster status
 slim-cp cluster status --wait   # before you restart the next replica
 slim-cp cluster recover --config cp-1.yaml   # only says what it would do
 slim-cp cluster recover --config cp-1.yaml --yes
+slim-cp cluster discard-set-aside   # on the machine of a replica that has repaired itself
+slim-cp cluster discard-set-aside --config cp-1.yaml
 slim-cp snapshot save backup.snap
 slim-cp snapshot save --redact report.snap   # without secrets
 slim-cp snapshot list s3://backups/prod

@@ -11,6 +11,9 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
+// installedFile is a replica's configuration file under the systemd unit, and in the chart's pods.
+const installedFile = "/etc/slim-cp/slim-cp.yaml"
+
 // newDiscardSetAside makes the command that deletes the folders of a replica's repairs. The image has no
 // other program that could.
 func newDiscardSetAside() *cobra.Command {
@@ -45,9 +48,7 @@ func newDiscardSetAside() *cobra.Command {
 			return output.Print(command, text, map[string]any{"changed": len(deleted) > 0, "deleted": append([]string{}, deleted...)}, deleted...)
 		},
 	}
-	command.Flags().StringVarP(&file, "config", "c", "", "configuration `file` of the replica")
+	command.Flags().StringVarP(&file, "config", "c", installedFile, "configuration `file` of the replica")
 	command.Flags().BoolVar(&force, "force", false, "also delete a folder that may still be needed")
-	// The flag was defined above; the only error is that it does not exist.
-	_ = command.MarkFlagRequired("config")
 	return command
 }

@@ -260,11 +260,15 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 	// The following reasons are the warnings of replicas about themselves.
 	slimcppb.Reason_REASON_REPLICA_REPAIRED: {
 		helpSection: helpRepaired,
-		remedy:      "delete the folder of the repair",
+		remedy:      `run "slim-cp cluster discard-set-aside" on the replica's machine`,
 	},
 	slimcppb.Reason_REASON_LOG_MENDED: {
 		helpSection: helpRepaired,
 		remedy:      "check the replica's disk, then restart it",
+	},
+	slimcppb.Reason_REASON_REPAIR_BLOCKED: {
+		helpSection: helpDamaged,
+		remedy:      "do not restart the replica: it asks again by itself once the cause is gone",
 	},
 	slimcppb.Reason_REASON_SNAPSHOT_DAMAGED: {
 		helpSection: helpDamaged,

@@ -104,6 +104,7 @@ const (
 	Reason_REASON_ROLES_DIFFER            Reason = 105 // a replica grants other roles than the others do, or than it should
 	Reason_REASON_ENCRYPTION_KEYS         Reason = 106 // a replica lacks an encryption key, or a change of keys is not finished
 	Reason_REASON_AUDIT_FILE_HUNG         Reason = 107 // a write to a replica's audit file hangs
+	Reason_REASON_REPAIR_BLOCKED          Reason = 108 // a running replica needs a repair, and cannot begin one
 )
 
 // Enum value maps for Reason.
@@ -186,6 +187,7 @@ var (
 		105: "REASON_ROLES_DIFFER",
 		106: "REASON_ENCRYPTION_KEYS",
 		107: "REASON_AUDIT_FILE_HUNG",
+		108: "REASON_REPAIR_BLOCKED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":             0,
@@ -265,6 +267,7 @@ var (
 		"REASON_ROLES_DIFFER":            105,
 		"REASON_ENCRYPTION_KEYS":         106,
 		"REASON_AUDIT_FILE_HUNG":         107,
+		"REASON_REPAIR_BLOCKED":          108,
 	}
 )
 
@@ -4172,7 +4175,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xb6\x10\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xd1\x10\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -4251,7 +4254,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x1aREASON_REPLICA_CERTIFICATE\x10h\x12\x17\n" +
 	"\x13REASON_ROLES_DIFFER\x10i\x12\x1a\n" +
 	"\x16REASON_ENCRYPTION_KEYS\x10j\x12\x1a\n" +
-	"\x16REASON_AUDIT_FILE_HUNG\x10k*\xb6\x01\n" +
+	"\x16REASON_AUDIT_FILE_HUNG\x10k\x12\x19\n" +
+	"\x15REASON_REPAIR_BLOCKED\x10l*\xb6\x01\n" +
 	"\vSubjectKind\x12\x16\n" +
 	"\x12SUBJECT_KIND_FLEET\x10\x00\x12\x16\n" +
 	"\x12SUBJECT_KIND_GROUP\x10\x01\x12\x15\n" +

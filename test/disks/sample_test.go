@@ -21,6 +21,8 @@ func aimedCases() []testCase {
 		// These mostly wait, so they begin first and run beside the others.
 		{name: "flip-on-device", run: deviceFlip{fileSystem: mounts.Ext4}.run},
 		{name: "hung-restore", run: fileHang{work: inRestore, file: statePath, kind: syncs.Sync, want: losesOffice}.run},
+		{name: "late-volumes", run: lateVolumes{count: 3, discovery: byBootstrap}.run},
+		{name: "swapped-volume", run: swappedVolume{with: otherReplicas, atLeader: true, byMount: true}.run},
 		{name: "second-damage", run: secondFault{stage: afterRemoval, blow: damageAgain, bindsNames: true}.run},
 
 		{name: "failed-sync-1", run: failMetaPage},

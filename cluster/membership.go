@@ -142,7 +142,7 @@ func (m *membership) changeFollower(ctx context.Context, nameOrID string, change
 }
 
 func (m *membership) remove(ctx context.Context, nameOrID string) error {
-	err := m.changeFollower(ctx, nameOrID, func(member Member) error { return m.removeMember(ctx, member) })
+	err := m.changeFollower(ctx, nameOrID, func(member Member) error { return m.removeWithFailedSuccessors(ctx, member) })
 	if errors.Is(err, ErrUnknownReplica) && m.finishRemoval(ctx, nameOrID) {
 		return nil
 	}

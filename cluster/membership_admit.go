@@ -77,10 +77,11 @@ func (m *membership) validateJoin(ctx context.Context, request *slimcppb.JoinReq
 		return fmt.Errorf("%w: %s", ErrDuplicate, trust.CopiedDirectoryMessage(id, request.GetAdvertise(), present.Address))
 	}
 	// A removed replica's name is blocked only if certificates are bound to names, since only then is a
-	// name a credential. It is never blocked for the successor of a present member: that member has not been
-	// removed, and autopilot may only be late in allowing the name after an earlier replacement.
-	_, replaces := m.findPredecessor(id, request.GetAdvertise())
-	if name := fsm.ReplicaName(id); !known && !replaces && m.options.Peers.Identity.Mode == IdentityRequire && view.NameDenied(name) {
+	// name a credential.
+	// Autopilot may be late in allowing the name after a replacement, and the successor may have failed by now.
+	predecessor, replaces := m.findPredecessor(id, request.GetAdvertise())
+	followsSuccessor := replaces && !predecessor.Voter
+	if name := fsm.ReplicaName(id); !known && !followsSuccessor && m.options.Peers.Identity.Mode == IdentityRequire && view.NameDenied(name) {
 		return refusef("a replica named %s was removed, and its certificate may still be valid: "+
 			"run \"slim-cp cluster allow %s\" on a member, then join again", name, name)
 	}

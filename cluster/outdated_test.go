@@ -1,10 +1,13 @@
 package cluster_test
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/slim-cp/slim-cp/cluster"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
@@ -40,4 +43,29 @@ func TestOutdatedReplicaKnowsThatFromItsFirstPoll(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAdviceToRecoverEndsWhenAMemberRefusesTheReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		image := e.liveImage("c")
+		e.wantRepaired(e.withoutIdentity("b"))
+		bubble.PassAndSettle(recordingTime)
+		e.killAll()
+		e.dirs["c"] = image
+		c := e.start("c")
+		advisesRecovery := func() bool {
+			ctx, cancel := c.WhileQuorum(t.Context())
+			defer cancel()
+			lost, ok := errors.AsType[*cluster.NoLeaderError](context.Cause(ctx))
+			return !ok || lost.QuorumLost
+		}
+		if bubble.PassAndSettle(5 * time.Second); !advisesRecovery() {
+			t.Error("alone, it does not take the quorum for lost")
+		}
+		e.start("a")
+		if bubble.PassAndSettle(10 * time.Second); advisesRecovery() {
+			t.Error("its calls still end with a lost quorum")
+		}
+	})
 }

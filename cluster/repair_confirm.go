@@ -65,10 +65,10 @@ func (m *membership) confirmRepair(ctx context.Context, request *slimcppb.Confir
 	if err := m.leader.barrier(ctx); err != nil {
 		return "", err
 	}
-	if lacks == "" && request.GetCaller().GetReplicaId() != old.ReplicaID {
-		m.recordRepair(ctx, old, peer.Shorten(request.GetCause()))
+	if lacks != "" || request.GetCause() == "" {
+		return lacks, nil
 	}
-	return lacks, nil
+	return "", m.recordRepair(ctx, old, peer.Shorten(request.GetCause()))
 }
 
 // memberToRepair returns the member whose files the caller has, or why the caller must not replace it.
@@ -118,18 +118,16 @@ func awaitsSuccessor(view *fsm.View, id string) bool {
 }
 
 // recordRepair puts a repair and its cause into the events and the audit history, which outlast the bad disk.
-func (m *membership) recordRepair(ctx context.Context, old Member, cause string) {
+// The members invite the successor by that record, so a replica that still runs must not stop without it.
+func (m *membership) recordRepair(ctx context.Context, old Member, cause string) error {
 	if awaitsSuccessor(m.store.View(), old.ReplicaID) {
-		return // It asks again, as when its disk is full.
+		return nil // It asks again when it has stopped.
 	}
 	m.logger.Warn("confirmed that a replica may set its files aside and join again", "replica", old.ReplicaID, "cause", cause)
-	err := m.leader.proposeInCurrentTerm(ctx, &slimcppb.Command{
+	return m.leader.proposeInCurrentTerm(ctx, &slimcppb.Command{
 		Caller: &slimcppb.Caller{Identity: old.ReplicaID, Proof: "replica", Address: old.Address, Action: "repair replica", Subject: "replica=" + old.ReplicaID},
 		Payload: &slimcppb.Command_MarkReplica{MarkReplica: &slimcppb.MarkReplica{
 			ReplicaId: old.ReplicaID, Failure: repairPrefix + cause,
 		}},
 	})
-	if err != nil {
-		m.logger.Warn("could not record a repair", "replica", old.ReplicaID, "error", err)
-	}
 }

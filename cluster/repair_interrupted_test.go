@@ -1,10 +1,10 @@
 package cluster_test
 
 import (
-	"path/filepath"
-	"os"
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -48,18 +48,49 @@ func TestRepairSurvivesABadPageAtASecondReplica(t *testing.T) {
 	}
 }
 
+// bound ties names to replicas as generated files do, and lets the leader poll every 2 s.
+func bound(o *cluster.Options) {
+	o.Peers.Identity.Mode = cluster.IdentityRequire
+	o.Peers.Autopilot.StabilizationTime = 10 * time.Second
+}
+
+// newBoundCluster forms a, b and c. a leads.
+func newBoundCluster(t *testing.T) *ensemble {
+	t.Helper()
+	e := newEnsemble(t)
+	for _, name := range []string{"a", "b", "c"} {
+		e.start(name, bound)
+	}
+	e.unite("a", "b", "c")
+	e.waitVoters("a", "b", "c")
+	return e
+}
+
+func TestOperatorsRemovalBlocksTheNameOfAHalfReplacedMember(t *testing.T) {
+	for name, removesSuccessor := range map[string]bool{"the old member": false, "its successor": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e := newBoundCluster(t)
+				a, removed := e.replicas["a"], e.returnEmpty("c", bound)
+				if removesSuccessor {
+					removed = e.replicas["c"].ReplicaID()
+				}
+				eventually(t, "the successor is added", func() bool { return len(a.Members()) == 4 })
+				e.kill("c")
+				must.Succeed(t, a.Remove(t.Context(), removed))
+				delete(e.dirs, "c")
+				third := e.start("c", bound, func(o *cluster.Options) { o.Peers.Join = []string{"a:1"} })
+				if bubble.PassAndSettle(30 * time.Second); !a.View().NameDenied("c") || len(third.Members()) > 0 {
+					t.Errorf("the members are %v", a.Members())
+				}
+			})
+		})
+	}
+}
+
 func TestSuccessorThatFailsAtTheRemovalHasASuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := newEnsemble(t)
-		bound := func(o *cluster.Options) {
-			o.Peers.Identity.Mode = cluster.IdentityRequire
-			o.Peers.Autopilot.StabilizationTime = 10 * time.Second // The leader polls every 2 s.
-		}
-		for _, name := range []string{"a", "b", "c"} {
-			e.start(name, bound)
-		}
-		e.unite("a", "b", "c")
-		e.waitVoters("a", "b", "c")
+		e := newBoundCluster(t)
 		a, old := e.replicas["a"], e.returnEmpty("c", bound)
 		eventually(t, "the old id is barred", func() bool { return a.View().ReplicaRemoved(old) })
 		damaged := e.withoutIdentity("c", bound)

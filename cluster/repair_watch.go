@@ -41,10 +41,14 @@ func (w *repairWatch) run(ctx context.Context) {
 // describeObstacle returns why a replica that needs a repair does not begin one, or "". A replica that may
 // have the only copy of a change says so as its fault.
 func (w *repairWatch) describeObstacle() string {
-	if obstacle := w.obstacle.Load(); obstacle != nil && !errors.Is(*obstacle, datadir.ErrMayBeOnlyCopy) {
+	switch obstacle := w.obstacle.Load(); {
+	case obstacle == nil || errors.Is(*obstacle, datadir.ErrMayBeOnlyCopy):
+		return ""
+	case errors.Is(*obstacle, errNoConfirmation):
+		return "its repair waits: " + (*obstacle).Error()
+	default:
 		return "it does not repair itself: " + (*obstacle).Error()
 	}
-	return ""
 }
 
 func (w *repairWatch) findCause() error {
@@ -64,14 +68,18 @@ func (w *repairWatch) findCause() error {
 // stopIfConfirmed asks the leader once, and reports whether it has stopped the replica.
 func (w *repairWatch) stopIfConfirmed(ctx context.Context, cause error) bool {
 	witness := w.dir.Witness(w.store.View().Generation())
-	answer, err := w.ask(ctx, witness)
+	answer, err := w.ask(ctx, witness, cause)
 	if lacks := peer.Shorten(answer.GetLacks()); lacks != "" {
 		err = errors.Join(fmt.Errorf("%w: %s", datadir.ErrMayBeOnlyCopy, lacks), w.dir.KeepAsOnlyCopy(lacks))
 	}
 	if err != nil {
 		if ctx.Err() == nil {
 			w.obstacle.Store(&err)
-			w.limitedLogger.Warn("this replica does not repair itself", "reason", err)
+			if errors.Is(err, errNoConfirmation) {
+				w.limitedLogger.Warn("this replica waits for a leader to confirm its repair", "reason", err)
+			} else {
+				w.limitedLogger.Warn("this replica does not repair itself", "reason", err)
+			}
 		}
 		return false
 	}
@@ -83,21 +91,13 @@ func (w *repairWatch) stopIfConfirmed(ctx context.Context, cause error) bool {
 	return true
 }
 
-func (w *repairWatch) ask(ctx context.Context, witness *slimcppb.Witness) (*slimcppb.ConfirmRepairResponse, error) {
+func (w *repairWatch) ask(ctx context.Context, witness *slimcppb.Witness, cause error) (*slimcppb.ConfirmRepairResponse, error) {
 	if err := w.dir.CheckMayRepair(); err != nil {
 		return nil, err
 	}
-	if w.leader.checkLeading() == nil { // It needs another leader to ask.
-		if err := w.poller.checkMajorityWithout(ctx, w.raft.ownID); err != nil {
-			return nil, err
-		}
-		if err := w.stepDown(ctx); err != nil {
-			return nil, err
-		}
-		settling, cancel := context.WithTimeout(ctx, reachTimeout)
-		defer cancel()
-		if err := w.readiness.wait(settling); err != nil {
-			return nil, err
+	if w.leader.checkLeading() == nil {
+		if err := w.findAnotherLeader(ctx); err != nil {
+			return nil, fmt.Errorf("%w: %w", errNoConfirmation, err)
 		}
 	}
 	peers := w.options.Peers
@@ -110,10 +110,23 @@ func (w *repairWatch) ask(ctx context.Context, witness *slimcppb.Witness) (*slim
 		Caller: &slimcppb.JoinRequest{
 			ReplicaId: w.raft.ownID, BootId: w.bootID, Advertise: peers.Advertise, Version: w.options.Version, Schema: w.store.Schema(),
 		},
-		ClusterId: w.dir.OwnOrJoiningClusterID(), Witness: witness,
+		ClusterId: w.dir.OwnOrJoiningClusterID(), Cause: peer.Shorten(cause.Error()), Witness: witness,
 	}
 	if !w.dir.Log.IsDeleted() { // Otherwise its room is free only when the process has ended.
 		request.FreeBytes = w.dir.FreeBytes()
 	}
 	return askForRepair(ctx, w.network, contacts.list(), request)
+}
+
+// findAnotherLeader hands the leadership over, since a replica cannot confirm its own repair.
+func (w *repairWatch) findAnotherLeader(ctx context.Context) error {
+	if err := w.poller.checkMajorityWithout(ctx, w.raft.ownID); err != nil {
+		return err
+	}
+	if err := w.stepDown(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	return w.readiness.wait(ctx)
 }

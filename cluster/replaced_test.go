@@ -1,9 +1,11 @@
 package cluster_test
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -124,6 +126,46 @@ func TestAReplicaThatCannotNoteItsRepairIsInvitedBack(t *testing.T) {
 		wantUntouched()
 		e.start("c")
 		eventually(t, "three healthy voters", func() bool { return e.replicas["c"].Status(t.Context()).FailureTolerance == 1 })
+	})
+}
+
+func TestAnInvitationOutlastsASecondFailure(t *testing.T) {
+	for name, fail := range map[string]func(*testing.T, *ensemble){
+		"a kill before the second question": func(*testing.T, *ensemble) {},
+		"a kill in the join": func(t *testing.T, e *ensemble) {
+			e.network.isolate("c", true)
+			e.start("c")
+			e.kill("c")
+			e.network.isolate("c", false)
+			rewriteIdentity(t, e.dirs["c"], func(identity map[string]any) { identity["joining_cluster_id"] = e.replicas["a"].ClusterID() })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e := newRepairable(t)
+				must.Succeed(t, os.RemoveAll(e.dirs["c"]))
+				e.awaitStop("c")
+				fail(t, e)
+				c := e.start("c")
+				eventually(t, "three healthy voters", func() bool { return c.Status(t.Context()).FailureTolerance == 1 })
+			})
+		})
+	}
+}
+
+// c still dials b's address, and there meets the copy, which nobody else has stopped yet.
+func TestACopyOnAnotherMembersMachineDoesNotStopTheOriginal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		e.kill("b")
+		e.dirs["b"] = e.liveImage("c")
+		e.network.separate("b", []string{"a"}, true)
+		e.start("b", func(o *cluster.Options) {
+			o.Peers.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+		})
+		if bubble.PassAndSettle(20 * time.Second); e.replicas["c"].Err() != nil {
+			t.Errorf("the original stops with %v", e.replicas["c"].Err())
+		}
 	})
 }
 

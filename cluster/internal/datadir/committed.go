@@ -13,6 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/diskread"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
@@ -186,7 +187,7 @@ func (c *commitTracker) writeTo(file *os.File) error {
 func (c *commitTracker) repair() (bool, error) {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
-	if index, err := readCommitted(c.file.Name()); err == nil && index == c.written && isInPlace(c.file) {
+	if index, err := readCommitted(c.file.Name()); err == nil && index == c.written && diskread.IsInPlace(c.file) {
 		return false, nil
 	}
 	return true, c.root.change(committedFile, func() error {

@@ -2,7 +2,6 @@ package datadir
 
 import (
 	"errors"
-	"os"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/diskread"
 )
@@ -59,20 +58,15 @@ func (d *Dir) warnOfRepair(name string) {
 
 // repairLock locks the directory again if the lock file is not the one that this process holds.
 func (d *Dir) repairLock() (bool, error) {
-	if isInPlace(d.lock) {
+	if diskread.IsInPlace(d.lock) {
 		return false, nil
 	}
-	lock, err := lockDir(string(d.root.dirPath))
-	if err != nil {
-		return false, err
-	}
-	d.lock, lock = lock, d.lock
-	return true, lock.Close()
-}
-
-// isInPlace reports whether an open file's path still leads to it.
-func isInPlace(file *os.File) bool {
-	opened, openedErr := file.Stat()
-	found, foundErr := os.Stat(file.Name())
-	return openedErr == nil && foundErr == nil && os.SameFile(opened, found)
+	return true, d.root.change(lockFile, func() error {
+		lock, err := lockDir(string(d.root.dirPath))
+		if err != nil {
+			return err
+		}
+		d.lock, lock = lock, d.lock
+		return lock.Close()
+	})
 }

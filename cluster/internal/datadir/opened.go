@@ -16,7 +16,7 @@ import (
 
 // ErrReplaced means that the path of a data directory leads to another directory than the process has
 // opened, as after a volume was mounted there.
-var ErrReplaced = errors.New("it is not the directory that this replica has opened")
+var ErrReplaced = errors.New("it is not the data directory that this replica has opened")
 
 // openedDir is the data directory that this process has opened. Every change of its files goes through
 // it, so that none reaches a directory which has taken its place, and none hangs unnoticed.

@@ -21,21 +21,34 @@ type Cached struct{ File *os.File }
 
 // ReadAt implements io.ReaderAt.
 func (c Cached) ReadAt(p []byte, offset int64) (int, error) {
-	return readOrDiagnose(c.File.Name(), func() (int, error) { return c.File.ReadAt(p, offset) })
+	return readOrDiagnose(c.File, func() (int, error) { return c.File.ReadAt(p, offset) })
 }
 
 // readOrDiagnose runs a read of a file. After an I/O error it tests the volume, and reads again. If a
 // volume was only away for a moment, the file must not count as damaged, so the tests surround that read.
-func readOrDiagnose(path string, read func() (int, error)) (int, error) {
+func readOrDiagnose(file *os.File, read func() (int, error)) (int, error) {
 	n, err := read()
-	if !isIOError(err) || TrialWrite(filepath.Dir(path)) != nil {
+	if !isIOError(err) || !isVolumeWorking(file) {
 		return n, err
 	}
-	if n, err = read(); !isIOError(err) || TrialWrite(filepath.Dir(path)) != nil {
+	if n, err = read(); !isIOError(err) || !isVolumeWorking(file) {
 		return n, err
 	}
 	// The system's error is only text here, since a caller would take it for a file that is out of reach.
 	return n, fmt.Errorf("%w: %s", ErrBadBlock, err.Error())
+}
+
+// isVolumeWorking reports whether the volume of an open file takes a write. If the file's path leads
+// elsewhere, that cannot be tested.
+func isVolumeWorking(file *os.File) bool {
+	return IsInPlace(file) && TrialWrite(filepath.Dir(file.Name())) == nil
+}
+
+// IsInPlace reports whether an open file's path still leads to it.
+func IsInPlace(file *os.File) bool {
+	opened, openedErr := file.Stat()
+	found, foundErr := os.Stat(file.Name())
+	return openedErr == nil && foundErr == nil && os.SameFile(opened, found)
 }
 
 func isIOError(err error) bool {

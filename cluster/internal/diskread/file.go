@@ -47,7 +47,7 @@ func (f *File) ReadAt(p []byte, offset int64) (int, error) {
 	if f.direct == nil {
 		return Cached{f.cached}.ReadAt(p, offset)
 	}
-	return readOrDiagnose(f.cached.Name(), func() (int, error) { return f.readDirectly(p, offset) })
+	return readOrDiagnose(f.cached, func() (int, error) { return f.readDirectly(p, offset) })
 }
 
 // readDirectly reads the whole blocks that have the wanted bytes.

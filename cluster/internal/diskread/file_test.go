@@ -66,23 +66,25 @@ func TestOnlyALastingErrorOnAWorkingVolumeIsABadBlock(t *testing.T) {
 	ioError := &fs.PathError{Op: "read", Err: syscall.EIO}
 	for name, c := range map[string]struct {
 		errs         []error
-		failsAtRead  int // the volume takes no write from this read on; 0: never
+		failsAtRead  int // another file has the path from this read on; 0: never
 		want, wantNo error
 	}{
-		"a bad block":             {errs: []error{ioError, ioError}, want: ErrBadBlock, wantNo: syscall.EIO},
-		"an error that passes":    {errs: []error{ioError, nil}, wantNo: ErrBadBlock},
-		"a volume that failed":    {errs: []error{ioError}, failsAtRead: 1, want: syscall.EIO, wantNo: ErrBadBlock},
-		"a volume that fails now": {errs: []error{ioError, ioError}, failsAtRead: 2, want: syscall.EIO, wantNo: ErrBadBlock},
-		"a refusal":               {errs: []error{syscall.EACCES}, want: syscall.EACCES, wantNo: ErrBadBlock},
+		"a bad block":            {errs: []error{ioError, ioError}, want: ErrBadBlock, wantNo: syscall.EIO},
+		"an error that passes":   {errs: []error{ioError, nil}, wantNo: ErrBadBlock},
+		"a volume that is gone":  {errs: []error{ioError}, failsAtRead: 1, want: syscall.EIO, wantNo: ErrBadBlock},
+		"a volume that goes now": {errs: []error{ioError, ioError}, failsAtRead: 2, want: syscall.EIO, wantNo: ErrBadBlock},
+		"a refusal":              {errs: []error{syscall.EACCES}, want: syscall.EACCES, wantNo: ErrBadBlock},
 	} {
-		dir, reads := t.TempDir(), 0
-		_, err := readOrDiagnose(filepath.Join(dir, "file"), func() (int, error) {
+		path, _ := randomFile(t, 1)
+		dir, file, reads := filepath.Dir(path), must.Value(os.Open(path)), 0
+		_, err := readOrDiagnose(file, func() (int, error) {
 			if reads++; reads == c.failsAtRead {
-				must.Succeed(t, os.Remove(dir))
+				must.Succeed(t, errors.Join(os.Remove(path), os.WriteFile(path, nil, 0o600)))
 			}
 			return 0, c.errs[reads-1]
 		})
-		if left, _ := os.ReadDir(dir); !errors.Is(err, c.want) || errors.Is(err, c.wantNo) || len(left) > 0 {
+		must.Succeed(t, file.Close())
+		if left, _ := os.ReadDir(dir); !errors.Is(err, c.want) || errors.Is(err, c.wantNo) || len(left) > 1 {
 			t.Errorf("%s: %v, with the files %v", name, err, left)
 		}
 	}

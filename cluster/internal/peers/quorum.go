@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -72,6 +73,11 @@ func (q *QuorumWatch) recordPoll(lost *NoLeaderError, began, now time.Time) {
 		q.lostSince = began
 	}
 	if now.Sub(q.lostSince) >= quorumLossGrace {
+		// A context keeps its first cause, but later callers must get the present advice.
+		if told, ok := errors.AsType[*NoLeaderError](context.Cause(q.waitContext())); ok && *told != *lost {
+			q.waitCtx = nil
+			q.lossLogged = q.lossLogged && told.Advice.Reason == lost.Advice.Reason
+		}
 		q.waitContext()
 		q.cancelWait(lost)
 	}

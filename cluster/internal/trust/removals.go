@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -28,9 +29,17 @@ func (t *Trust) onDialRefused(answer *slimcppb.HelloAnswer, err error) {
 		}
 	case errors.Is(err, peer.ErrRemoved):
 		t.StopReplica(fmt.Errorf("%w: %w", errs.ErrRemoved, err))
+	case errors.Is(err, peer.ErrDuplicate) && answer.GetReplicaId() == t.Dir.ReplicaID() && t.isAtConfiguredAddress():
+		// Two processes with one id refuse each other, which does not tell the copy. The members stop the
+		// one that is not where they know it.
 	case errors.Is(err, peer.ErrDuplicate):
 		t.StopReplica(fmt.Errorf("%w: %w", errs.ErrDuplicate, err))
 	}
+}
+
+func (t *Trust) isAtConfiguredAddress() bool {
+	own, ok := raftnet.FindServer(t.Gate.Servers(), t.Dir.ReplicaID())
+	return ok && raftnet.HostPort(own.Address) == t.Advertise
 }
 
 const (

@@ -21,7 +21,7 @@ func WriteFile(path string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	return fillAndRename(file, path, content)
+	return fillAndRename(file, path, content, nil)
 }
 
 // WriteFileIn is like WriteFile, for a file below a directory that is open. If the directory's path leads
@@ -31,13 +31,27 @@ func WriteFileIn(dir *os.Root, name string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	return fillAndRename(file, filepath.Join(dir.Name(), name), content)
+	path := filepath.Join(dir.Name(), name)
+	return fillAndRename(file, path, content, func() error { // The other directory may have a temporary file too.
+		written, writtenErr := dir.Stat(name + temporarySuffix)
+		found, foundErr := os.Stat(path + temporarySuffix)
+		if err := cmp.Or(writtenErr, foundErr); err != nil || os.SameFile(written, found) {
+			return err
+		}
+		return &fs.PathError{Op: "rename", Path: path + temporarySuffix, Err: fs.ErrNotExist}
+	})
 }
 
-func fillAndRename(temporary *os.File, path string, content []byte) error {
+// fillAndRename calls check, unless it is nil, just before the rename.
+func fillAndRename(temporary *os.File, path string, content []byte, check func() error) error {
 	_, err := temporary.Write(content)
 	if err := errors.Join(err, temporary.Sync(), temporary.Close()); err != nil {
 		return err
+	}
+	if check != nil {
+		if err := check(); err != nil {
+			return err
+		}
 	}
 	if err := os.Rename(path+temporarySuffix, path); err != nil {
 		return err

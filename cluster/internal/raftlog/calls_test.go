@@ -100,3 +100,34 @@ func TestAWriteThatWaitsForACompactionDoesNotHang(t *testing.T) {
 		})
 	}
 }
+
+func TestTheFirstLookAtAFileIsNoProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls Calls
+		ended := make(chan error)
+		defer close(ended)
+		go func() { _ = calls.Time("stuck", func() string { return "unchanged" }, func() error { return <-ended }) }()
+		bubble.PassAndSettle(hungCall)
+		if file, took := calls.Hung(); file != "stuck" || took != hungCall {
+			t.Errorf("%q hangs for %s", file, took)
+		}
+	})
+}
+
+func TestOfManyHungCallsTheOldestIsNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls Calls
+		ended := make(chan error)
+		defer close(ended)
+		for _, file := range "abcdefgh" {
+			go func() { _ = calls.Time(string(file), nil, func() error { return <-ended }) }()
+			bubble.PassAndSettle(time.Second)
+		}
+		bubble.PassAndSettle(hungCall)
+		for range 20 { // The calls have no fixed order.
+			if file, took := calls.Hung(); file != "a" {
+				t.Fatalf("%q hangs for %s", file, took)
+			}
+		}
+	})
+}

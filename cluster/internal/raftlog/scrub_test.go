@@ -106,3 +106,23 @@ func TestScrubMissesAnEntryUnlessASnapshotHasIt(t *testing.T) {
 		}
 	})
 }
+
+// reusedPages is a disk whose pages look overwritten, unless the writes wait.
+type reusedPages struct{ log *logFile }
+
+func (r reusedPages) ReadAt(p []byte, offset int64) (int, error) {
+	if !r.log.writeMu.TryLock() {
+		return r.log.file.ReadAt(p, offset)
+	}
+	defer r.log.writeMu.Unlock()
+	clear(p)
+	return len(p), nil
+}
+
+func TestScrubReadsWhatLooksDamagedAgainWhileWritesWait(t *testing.T) {
+	store, _ := filledStore(t)
+	scrub := scrubber{file: store.file, disk: reusedPages{store.file}, snapshotIndex: noSnapshot}
+	if err := scrub.readSlice(); err != nil || scrub.found != nil || scrub.isDone || scrub.next == 0 {
+		t.Errorf("it finds %v, with %v, and goes on at %d: %t", scrub.found, err, scrub.next, !scrub.isDone)
+	}
+}

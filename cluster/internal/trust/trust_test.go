@@ -6,12 +6,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // starting returns the Trust of a replica of cluster c whose Raft does not run yet.
@@ -109,6 +113,37 @@ func TestWhoseRefusalStopsAReplica(t *testing.T) {
 		trust.onDialRefused(&slimcppb.HelloAnswer{ReplicaId: "b", ClusterId: c.cluster}, c.refusal)
 		if !errors.Is(stopped, c.want) {
 			t.Errorf("%v from cluster %q: stopped with %v", c.refusal, c.cluster, stopped)
+		}
+	}
+}
+
+func TestAnInterruptedJoinTakesOnlyItsOwnClustersInvitation(t *testing.T) {
+	for cluster, want := range map[string]string{"c": "b:1", "other": ""} {
+		dir := must.Value(datadir.Open(datadir.Options{Name: "a"}))
+		must.Succeed(t, dir.SetJoiningClusterID("c"))
+		trust := &Trust{Options: Options{Dir: dir}}
+		trust.recordInvitation(&slimcppb.Hello{ClusterId: cluster, Advertise: "b:1", AwaitsSuccessor: true, WantedReplicaId: dir.ReplicaID()})
+		if got := trust.TakeInvitation(); got != want {
+			t.Errorf("cluster %s invites it to %q", cluster, got)
+		}
+	}
+}
+
+func TestOfTwoProcessesWithOneIDOnlyThatAtAnotherAddressStops(t *testing.T) {
+	for configured, want := range map[raft.ServerAddress]error{"a:1": nil, "original:1": errs.ErrDuplicate} {
+		trust, config, logs := starting(t), raft.DefaultConfig(), raft.NewInmemStore()
+		config.LocalID, config.Logger = raft.ServerID(trust.Dir.ReplicaID()), hclog.NewNullLogger()
+		_, transport := raft.NewInmemTransport(configured)
+		library := must.Value(raft.NewRaft(config, nil, logs, logs, raft.NewInmemSnapshotStore(), transport))
+		members := raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: configured}, {ID: "b", Address: "b:1"}}}
+		must.Succeed(t, library.BootstrapCluster(members).Error())
+		trust.Gate.Start(library)
+		var stopped error
+		trust.LeaderKnown = func() (bool, time.Time) { return false, time.Time{} }
+		trust.StopReplica = func(err error) { stopped = err }
+		trust.onDialRefused(&slimcppb.HelloAnswer{ReplicaId: trust.Dir.ReplicaID(), ClusterId: "c"}, peer.ErrDuplicate)
+		if must.Succeed(t, library.Shutdown().Error()); !errors.Is(stopped, want) {
+			t.Errorf("a member at %s stops with %v", configured, stopped)
 		}
 	}
 }

@@ -27,7 +27,7 @@ import (
 var update = flag.Bool("update", false, "write the golden files of the present schema version")
 
 // releasedSchema is the newest schema that a released version has. -update refuses to write its files.
-const releasedSchema = 11
+const releasedSchema = 12
 
 // hashFile holds the hash of a golden snapshot. Replicas of different builds compare
 // hashes, so its encoding stays the same for as long as its version does.

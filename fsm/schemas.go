@@ -6,7 +6,7 @@ const SchemaVersion = 12
 // OldestServedSchema is the oldest schema under which this binary serves. It is the SchemaVersion of the
 // previous release. A replica raises an older one before it accepts nodes or changes, so code outside
 // this package never asks for less. Apply keeps the rules of all schemas, since stored logs have them.
-const OldestServedSchema = 11
+const OldestServedSchema = 12
 
 // HasOldSchema reports whether the state is of a cluster whose active schema is below OldestServedSchema.
 func (t *tables) HasOldSchema() bool {

@@ -50,7 +50,7 @@ slim-cp group invite berlin --address slim-cp.example.org:50052 --ca-file ca.pem
 slim-cp group join berlin.invitation --dir /etc/slim   # at the site, as root
 slim-cp group join hub-a.invitation --dir /etc/slim --external-endpoint hub-a.example.org:46359
 slim-cp group join -   # reads the invitation from standard input
-slim-cp group join - --kubernetes --image registry.example.org/slim-cp:0.10.0 --via 127.0.0.1:50052
+slim-cp group join - --kubernetes --image registry.example.org/slim-cp:0.11.0 --via 127.0.0.1:50052
 slim-cp group list
 slim-cp group list --sort -node_count   # the largest first
 slim-cp group add berlin --secret-file berlin.secret
@@ -116,7 +116,7 @@ slim-cp context use prod
 slim-cp context list
 slim-cp context remove local
 slim-cp config generate cp-1.example.org cp-2.example.org cp-3.example.org --hubs hub-a,hub-b
-slim-cp config generate --kubernetes --image registry.example.org/slim-cp:0.10.0 --address cp.example.org
+slim-cp config generate --kubernetes --image registry.example.org/slim-cp:0.11.0 --address cp.example.org
 slim-cp config generate cp-4.example.org --remove cp-3   # replace a replica
 slim-cp config generate --admin alice --reader bob
 slim-cp config generate --remove alice   # revoke her access

@@ -12,7 +12,7 @@ import (
 )
 
 // Release is this program's version number. It equals the newest version in CHANGELOG.md.
-const Release = "0.10.0"
+const Release = "0.11.0"
 
 // Version returns the version of the program: Release, followed by "+" and the commit if that is known.
 // The commit is stamped by the build, or else comes from Go's build information.

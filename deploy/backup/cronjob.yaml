@@ -25,7 +25,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           initContainers:
             - name: save
-              image: registry.example.org/slim-cp:0.10.0 # the image of your replicas
+              image: registry.example.org/slim-cp:0.11.0 # the image of your replicas
               command:
                 - slim-cp
                 - snapshot

@@ -4,9 +4,9 @@
 // testdata/promised lists what the last release offered, and what its command lines of "group join"
 // wrote, which the same lines must still write. testdata/stored has what a commit of each format
 // version wrote. testdata/sites has an invitation and the files of two joined sites of each release, and
-// testdata/uploads a data directory with checksums and its objects in a bucket. The script record.sh
-// makes all of them from commits. Nobody edits them to make a test pass. Their keys and secrets protect
-// nothing.
+// testdata/uploads data directories with checksums and their objects in a bucket, without and with a
+// lineage. The script record.sh makes all of them from commits. Nobody edits them to make a test pass.
+// Their keys and secrets protect nothing.
 //
 // The data of format 5 has rules for names, a refused announcement, a service in three groups,
 // drained nodes, avoided links and scheduled snapshots. That of format 6 adds evictions,
@@ -21,6 +21,7 @@
 // that is held down and a directory for port 443. That of format 10 adds two unreachable hubs that keep their
 // hold-downs, one in Raft's snapshot and one in the log, and a sidecar that does not wait for routes.
 // That of format 11 adds two hubs of which a copy runs, and nodes that have confirmed an index in an earlier session.
+// That of format 12 adds the lineage of leaderships, and the credentials of nodes' last sessions.
 //
 // Commands and configuration keys are known only inside their packages, so each of those has
 // a file compat_test.go that calls this package.

@@ -136,14 +136,6 @@ func (s shell) run(t *testing.T, r *process.Replica, line string, values ...stri
 	s.note(line, stdout)
 }
 
-// force is run for a command line to which the changelog's upgrade step adds --force.
-func (s shell) force(t *testing.T, r *process.Replica, line string) {
-	t.Helper()
-	code, stdout, _ := process.Run(t, s.spec(r, line+" --force"), commandTime)
-	s.surface.Add(line, fmt.Sprint("exit=", code))
-	s.note(line, stdout)
-}
-
 // await is run for a command that may end otherwise at first. It notes only the run with this exit code.
 func (s shell) await(t *testing.T, r *process.Replica, want int, line string) {
 	t.Helper()
@@ -272,7 +264,7 @@ func (s shell) runAll(t *testing.T) {
 		"slim-cp group add g "+secretOf("g"), "slim-cp group remove g",
 		"slimctl controller group add g "+secretOf("g"), "slimctl controller group remove g",
 		"slimctl controller domain add g "+secretOf("g"), "slimctl controller domain list", "slimctl controller domain remove g")
-	s.force(t, first, "slim-cp snapshot restore saved") // It turns authentication off.
+	run("slim-cp snapshot restore saved", "slim-cp snapshot restore saved --force") // It turns authentication off.
 	run("slim-cp cluster finalize-upgrade", "slim-cp cluster demote cp-3", "slim-cp cluster promote cp-3",
 		"slim-cp cluster transfer-leader cp-2", "slim-cp cluster remove cp-3", "slim-cp cluster allow cp-3")
 	s.run(t, second, "slim-cp cluster leave")
@@ -288,7 +280,7 @@ func (s shell) runAll(t *testing.T) {
 		"slim-cp config generate", "slim-cp config generate cp-4.example.org --operator alice", "slim-cp config generate --renew",
 		"slim-cp config generate --remove cp-4", "slim-cp config generate --renew --dir missing",
 		"slim-cp config generate --hubs hub,hub-b", "slim-cp config generate --reader bob", "slim-cp config generate --remove alice",
-		"slim-cp config generate --admin carol")
+		"slim-cp config generate --admin carol", "slim-cp config generate --reader dave --dry-run")
 	s.run(t, first, "slim-cp config generate --kubernetes --image $ --namespace control --replicas 5 --address slim-cp.example.org --dir pods", "slim-cp:1")
 	run("slim-cp config generate --renew --dir pods")
 	s.previewImport(t, first)
@@ -349,7 +341,9 @@ func (s shell) runRisks(t *testing.T) {
 		return len(list.Names) == groups
 	})
 	r.MustOperate(t, "status", "--wait", "--strict=false")
+	s.run(t, r, "slim-cp status")
 	s.run(t, r, "slim-cp status --strict")
+	s.run(t, r, "slim-cp status --strict=false")
 	s.run(t, r, "slim-cp topology show")
 }
 

@@ -56,8 +56,8 @@ func secretOf(group string) string { return "secret-of-" + group + "-0123456789a
 func TestCompatStoredData(t *testing.T) {
 	t.Parallel()
 	archives, _ := filepath.Glob("testdata/stored/*.tar.gz")
-	if len(archives) < 12 {
-		t.Fatalf("want an archive of each of eleven formats and one with encrypted secrets, have %v", archives)
+	if len(archives) < 13 {
+		t.Fatalf("want an archive of each of twelve formats and one with encrypted secrets, have %v", archives)
 	}
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
@@ -96,6 +96,9 @@ func TestCompatStoredData(t *testing.T) {
 			part(t, "data directory", func(t *testing.T) {
 				r := process.StartMember(t, present(t), process.Member{Name: "cp-1", DataDir: filepath.Join(dir, dataDir), YAML: read(t, dir, fleetFile)})
 				whole(t, r, false)
+				if format >= 12 { // A restore keeps the lineage of the cluster, so only the data directory has it.
+					wantListed(t, read(t, dir, lineageFile), lineageFacts(t, r))
+				}
 				r.MustOperate(t, "cluster", "finalize-upgrade")
 				r.Stop(t)
 				r.Start(t)
@@ -303,6 +306,9 @@ func writeFacts(t *testing.T, r *process.Replica, dir string) (files []string) {
 	}
 	if schema >= 7 {
 		add(savedFile, strings.Join(savedFacts(t, r), "\n"))
+	}
+	if schema >= 12 {
+		add(lineageFile, strings.Join(lineageFacts(t, r), "\n"))
 	}
 	return files
 }

@@ -27,7 +27,7 @@ const (
 	image      = "localhost/slim-cp"
 	pauseImage = "localhost/pause:lab"
 	// guideImage is the name under which the guide has pushed that image.
-	guideImage = "registry.example.org/slim-cp:0.10.0"
+	guideImage = "registry.example.org/slim-cp:0.11.0"
 	// volumes is how many claims the tests may make. No volume is used twice, so a new claim is empty.
 	volumes = 60
 )

@@ -103,7 +103,7 @@ func (r release) installOlder(commit, values string) {
 		r.t.Skipf("commit %s is not in this checkout", commit)
 	}
 	r.run("mkdir old && git -C " + inProject(r.t, ".") + " archive " + commit + " " + chart + " | tar -x -C old")
-	r.install("old/"+chart, values)
+	r.install("old/"+chart+callers, values)
 }
 
 // upgrade returns the command that changes some values.

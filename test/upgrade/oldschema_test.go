@@ -9,13 +9,13 @@ import (
 	builds "github.com/slim-cp/slim-cp/test/upgrade"
 )
 
-// schema10Commit writes a schema that this version does not serve.
-const schema10Commit = "31e0a01a"
+// schema11Commit writes a schema that this version does not serve.
+const schema11Commit = "55581a27"
 
 // The cluster has run the version before without finalizing. The first new replica finalizes under the
 // old leader, while nodes are connected, and can still be rolled back.
 func TestAnOldSchemaIsRaisedUnderAFleet(t *testing.T) {
-	founder, before, present := release(builds.BuildCommit(t, schema10Commit)), buildBefore(t), buildPresent(t)
+	founder, before, present := release(builds.BuildCommit(t, schema11Commit)), buildBefore(t), buildPresent(t)
 	t.Parallel()
 	u := newCluster(t, founder, present, process.Member{})
 	for _, r := range u.replicas {
@@ -35,7 +35,7 @@ func TestAnOldSchemaIsRaisedUnderAFleet(t *testing.T) {
 			t.Fatalf("schema %d is active, want %d", active, want)
 		}
 	}
-	wantSchema(10)
+	wantSchema(11)
 
 	u.roll(t, present, 0)
 	wantSchema(before.schema(t))

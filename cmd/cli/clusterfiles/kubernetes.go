@@ -45,7 +45,7 @@ func CheckNamespace(name string) error {
 // directory's values.
 func (k Kubernetes) validate() error {
 	if k.Image != "" && !validImage.MatchString(k.Image) {
-		return fmt.Errorf("image %.80q: accepted is a name such as registry.example.org/slim-cp:0.10.0", k.Image)
+		return fmt.Errorf("image %.80q: accepted is a name such as registry.example.org/slim-cp:0.11.0", k.Image)
 	}
 	return CheckNamespace(cmp.Or(k.Namespace, defaultNamespace))
 }

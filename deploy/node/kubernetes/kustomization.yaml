@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [chart.yaml, networkpolicy.yaml] # chart.yaml is the output of "helm template" with values.yaml
-images: [{name: slim-cp, newName: slim-cp, newTag: 0.10.0}] # where you pushed the result of "make image"
+images: [{name: slim-cp, newName: slim-cp, newTag: 0.11.0}] # where you pushed the result of "make image"
 patches:
   - path: patch.yaml
     target: {kind: Deployment|DaemonSet}

@@ -52,7 +52,7 @@ func newCounters() *counters {
 			"Route lists of nodes, by result. matched: the digest was as expected; differed: it was not; decoded: the routes over links were read one by one, as after a registration or a difference.",
 			"result", resultMatched, resultDiffered, resultDecoded),
 		ledgerQueries: metrics.NewCounterVec(subsystem, "recalls_total",
-			"Gateways whose sidecar was asked for their routes after a change of leader or replica, by result. matched: no route list was needed; differed: the routes were not as expected; unknown: the sidecar could not tell, or it or its replica is too old to be asked.",
+			"Gateways whose sidecar was asked for their routes after a change of leader or replica, by result. matched: no route list was needed; differed: the routes were not as expected; unknown: the sidecar could not tell.",
 			"result", resultMatched, resultDiffered, resultUnknown),
 		listReads: metrics.NewCounterVec(subsystem, "list_reads_total",
 			"Reads of the lists of nodes, by reason. A read that serves several reasons counts for each.",

@@ -112,7 +112,7 @@ func (c *routeChanges) letSidecarRefuseDeletion(route mirror.Key, revision uint6
 }
 
 // appendRefusableDeletion adds the deletion of a route to an encoded command, with a note that lets the
-// sidecar refuse it. A node and an older sidecar ignore that note.
+// sidecar refuse it. A node ignores that note.
 func appendRefusableDeletion(command []byte, route mirror.Key) []byte {
 	deletion := note.Attach(push.Route(route.Name.Name(), route.LinkID), &slimcppb.SidecarNote{MayKeepRoute: true})
 	part := &controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{deletion}}

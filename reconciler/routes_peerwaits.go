@@ -117,7 +117,7 @@ func (d *routeDriver) shouldSendAsFullState(view *fsm.View, c routeChanges) bool
 }
 
 // fullStateAndAnswerBytes estimates the memory of a full state together with the node's whole answer. A
-// sidecar usually shortens that answer, but not in version 0.5.0, or if anything has failed.
+// sidecar usually shortens that answer, but not if anything has failed.
 func (d *routeDriver) fullStateAndAnswerBytes(c routeChanges) int {
 	return (d.mirror.RouteCount() + len(c.sets)) * (resync.EncodedRouteBytes + resync.AckedRouteBytes)
 }

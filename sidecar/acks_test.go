@@ -16,7 +16,7 @@ func TestOnlyAnAcknowledgementWithoutNewsIsShortened(t *testing.T) {
 		counted, kept     int
 	}{
 		"all done":            {answers: []*controllerpb.RouteAck{done, done}, ok: true},
-		"an older replica":    {answers: []*controllerpb.RouteAck{done, done}, unasked: true, kept: 2},
+		"not asked for":       {answers: []*controllerpb.RouteAck{done, done}, unasked: true, kept: 2},
 		"one refused":         {answers: []*controllerpb.RouteAck{done, refused}, kept: 2},
 		"one not mentioned":   {answers: []*controllerpb.RouteAck{done}, kept: 1},
 		"another one dropped": {answers: []*controllerpb.RouteAck{done, dropped}, kept: 2},

@@ -23,8 +23,7 @@ const pingAfter, pingTimeout = 10 * time.Second, 3 * time.Second
 type replicaStream struct {
 	stream     controllerpb.ControllerService_OpenControlChannelClient
 	heartbeats *heartbeat.Watch
-	// greeting is the replica's id and readiness. It is nil until the replica has sent it, which
-	// version 0.4.0 never does.
+	// greeting is the replica's id and readiness. It is nil until the replica has sent it.
 	greeting *slimcppb.Greeting
 	close    func()
 }
@@ -56,8 +55,9 @@ func featureHeaders(continued bool) metadata.MD {
 	if continued {
 		kind = note.Continued
 	}
-	return metadata.Pairs(note.Header, kind, note.SumsHeader, note.SumsVersion, note.BeatsHeader, note.BeatsVersion,
-		note.LedgerHeader, note.LedgerVersion, note.AcksHeader, note.AcksVersion)
+	return metadata.Pairs(note.Header, kind,
+		// Only replicas of 0.10.0 read these headers. They use no feature whose header is missing.
+		"slim-cp-sidecar-sums", "1", "slim-cp-sidecar-beats", "1", "slim-cp-sidecar-ledger", "1", "slim-cp-sidecar-acks", "1")
 }
 
 // receive returns the replica's next message.

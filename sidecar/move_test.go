@@ -169,9 +169,9 @@ func TestSidecarMovesToTheReplicaThatAnswersItsProbe(t *testing.T) {
 
 func TestSidecarStaysUnlessAnotherReplicaIsReady(t *testing.T) {
 	for what, first := range map[string]*message{
-		"the same replica":   greeting("cp-1", true),
-		"one that is unwell": greeting("cp-2", false),
-		"one of 0.4.0":       {Payload: &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{Success: true}}},
+		"the same replica":       greeting("cp-1", true),
+		"one that is unwell":     greeting("cp-2", false),
+		"one without a greeting": {Payload: &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{Success: true}}},
 	} {
 		t.Run(what, func(t *testing.T) {
 			withHeartbeats(t, beating(), func(t *testing.T, r *movingRig) {

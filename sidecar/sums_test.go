@@ -30,7 +30,7 @@ func withAttached(t *testing.T, play func(t *testing.T, replica, node *end)) {
 	})
 }
 
-// askRoutes asks as a replica of 0.3.0 does if sum is nil.
+// askRoutes asks for the whole list if sum is nil.
 func askRoutes(replica, node *end, id string, sum *slimcppb.SumRoutes) {
 	replica.t.Helper()
 	request := &controllerpb.RouteListRequest{}
@@ -79,7 +79,7 @@ func TestSumsWithoutADigestLeaveRoutesWithoutTheirSettings(t *testing.T) {
 		askRoutes(replica, node, "list", &slimcppb.SumRoutes{})
 		node.send(routeChunk("list", true))
 		want := note.Attach(routeChunk("list", true).GetRouteListResponse(), &slimcppb.SidecarNote{RouteSums: &slimcppb.RouteSums{}})
-		want.Entries[0].Connections[0].ConfigData = "{}"
+		want.Entries[0].Connections[0].ConfigData = ""
 		if got := replica.next().GetRouteListResponse(); !proto.Equal(got, want) {
 			t.Errorf("the replica gets %v", got)
 		}

@@ -32,7 +32,7 @@ func TestTrafficIsReportedWhenItChangesToAReplicaThatTakesIt(t *testing.T) {
 			}
 		}
 		count(1)
-		expect("at a replica of 0.5.0")
+		expect("before the terms allow them")
 		replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Terms: &slimcppb.HoldTerms{TakesTraffic: true}}))
 		expect("at first", 1)
 		expect("while nothing changes")

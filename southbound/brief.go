@@ -69,10 +69,9 @@ func (w *answerWaiter) addRoutes(entries []*controllerpb.RouteEntry) {
 }
 
 // requestChecksums attaches a note to a route list request with Call.Brief set, so that the sidecar
-// replaces most of the list by checksums, if it can (protocol H7). It reports whether it has attached
-// one.
+// replaces most of the list by checksums (protocol H7). It reports whether it has attached one.
 func (s *sidecar) requestChecksums(call Call, request *controllerpb.RouteListRequest) bool {
-	if s == nil || !s.checksumsRouteLists || !call.Brief || request == nil {
+	if s == nil || !call.Brief || request == nil {
 		return false
 	}
 	note.Attach(request, &slimcppb.SidecarNote{SumRoutes: &slimcppb.SumRoutes{Digest: call.Digest, PeerSeed: call.PeerSeed}})
@@ -83,10 +82,10 @@ func (s *sidecar) requestChecksums(call Call, request *controllerpb.RouteListReq
 	return true
 }
 
-// requestShortAck attaches a note to a command, so that the sidecar shortens the acknowledgement, if it
-// can (protocol H7). It reports whether it has attached one.
+// requestShortAck attaches a note to a command, so that the sidecar shortens the acknowledgement
+// (protocol H7). It reports whether it has attached one.
 func (s *sidecar) requestShortAck(call Call, message *controllerpb.ControlMessage) bool {
-	if s == nil || !s.shortensAcks || call.Encoded == nil || !call.Brief && call.RouteAcks == 0 {
+	if s == nil || call.Encoded == nil || !call.Brief && call.RouteAcks == 0 {
 		return false
 	}
 	note.Attach(message, &slimcppb.SidecarNote{ShortAck: call.Brief, RouteAcks: call.RouteAcks})

@@ -12,7 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
-var withHeartbeats = []string{note.Header, note.New, note.BeatsHeader, note.BeatsVersion}
+var withHeartbeats = []string{note.Header, note.New}
 
 // behindSidecar registers a node on a stream with these headers.
 func (r *rig) behindSidecar(group string, headers []string, details ...*controllerpb.ConnectionDetails) *node {
@@ -62,13 +62,10 @@ func TestHeartbeatsFollowARegistrationAndEachAnnouncement(t *testing.T) {
 	})
 }
 
-func TestGatewayHasHeartbeatsAllTheTimeUnlessItsSidecarIsOld(t *testing.T) {
+func TestGatewayHasHeartbeatsAllTheTime(t *testing.T) {
 	run(t, func(_ *testing.T, r *rig) {
 		r.join("hub", "1", external("hub.example.org:443"))
-		gateway, old := r.behindSidecar("a", withHeartbeats), r.behindSidecar("b", []string{note.Header, note.New})
-		gateway.expectHeartbeats(8, "Tbbbbbbbb")
-		old.announce("x")
-		old.expectHeartbeats(5, "")
+		r.behindSidecar("a", withHeartbeats).expectHeartbeats(8, "Tbbbbbbbb")
 	})
 }
 

@@ -27,12 +27,10 @@ type ledgerSync struct {
 	lastConfirmedNumber uint64
 }
 
-func (s *sidecar) hasLedger() bool { return s != nil && s.ledger != nil }
-
 // sendKnownNames sends the sidecar a checksum of the node's names in the state, so that it can send
 // what the state lacks. It must precede the response to the registration.
 func (st *stream) sendKnownNames() {
-	if !st.sidecar.hasLedger() {
+	if st.sidecar == nil {
 		return
 	}
 	st.mu.Lock()
@@ -47,7 +45,7 @@ func (st *stream) sendKnownNames() {
 // the sidecar was sent is still right. It may not be, since the node may have departed in between. If
 // it differs, the leader is made to read the node's route list. st.mu is held.
 func (st *stream) checkKnownNames() {
-	if !st.sidecar.hasLedger() || st.sidecar.ledger.sentKnownNames == nil || !st.sidecar.isContinued() {
+	if !st.sidecar.isContinued() || st.sidecar.ledger.sentKnownNames == nil {
 		return
 	}
 	sent := st.sidecar.ledger.sentKnownNames
@@ -71,7 +69,7 @@ func checksumOfNames(view *fsm.View, nodeID string, seed uint64) *slimcppb.Known
 // sequenceNoteOf returns the note with the sequence number that a sidecar has attached to an announcement or
 // withdrawal, or nil.
 func (s *sidecar) sequenceNoteOf(command *controllerpb.ConfigurationCommand) *slimcppb.Notice {
-	if !s.hasLedger() {
+	if s == nil {
 		return nil
 	}
 	return note.Of(command).GetNotice()
@@ -87,7 +85,7 @@ func (st *stream) recordNoticeNumber(notice *slimcppb.Notice) {
 }
 
 func (s *sidecar) lastNoticeNumber() uint64 {
-	if !s.hasLedger() {
+	if s == nil {
 		return 0
 	}
 	return s.ledger.lastReceivedNumber.Load()
@@ -105,12 +103,12 @@ func (p *sessionProposer) confirmNotices(number uint64) {
 }
 
 // flagRepeatedAnnouncements sets Replay on each announcement of a name that the state already has for
-// the node, if its sidecar has a ledger. Such a sidecar need not repeat the node's names after
+// the node, if it has a sidecar. With its ledger, a sidecar need not repeat the node's names after
 // registering, so the announcement may come from a second application. Apply would mistake it for the
 // usual repetition. With the flag, a later withdrawal of the name is first checked against the node's
 // route list (protocol N7).
 func (p *sessionProposer) flagRepeatedAnnouncements(view *fsm.View, next *batch) {
-	if !p.sidecar.hasLedger() {
+	if p.sidecar == nil {
 		return
 	}
 	for i, change := range next.changes {
@@ -121,9 +119,9 @@ func (p *sessionProposer) flagRepeatedAnnouncements(view *fsm.View, next *batch)
 }
 
 // requestRecall attaches the leader's request for the ledger's summary of routes to a request for the
-// node's connections, if the sidecar has a ledger.
+// node's connections, if the node has a sidecar.
 func (s *sidecar) requestRecall(call Call, request *controllerpb.ConnectionListRequest) {
-	if !s.hasLedger() || call.Recall == nil || request == nil {
+	if s == nil || call.Recall == nil || request == nil {
 		return
 	}
 	note.Attach(request, &slimcppb.SidecarNote{RecallRequest: call.Recall})

@@ -13,7 +13,7 @@ import (
 
 // The tests of this file are about a sidecar that moves to this replica with its ledger (protocol H11).
 
-var movedWithLedger = []string{note.Header, note.Continued, note.LedgerHeader, note.LedgerVersion}
+var movedWithLedger = []string{note.Header, note.Continued}
 
 // The sidecar gets a provisional answer, so the state may change between the sum and the session.
 func TestAnOutdatedSumOfNamesHasTheListRead(t *testing.T) {

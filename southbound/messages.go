@@ -18,7 +18,7 @@ import (
 func (st *stream) handleMessage(message *controllerpb.ControlMessage) {
 	switch payload := message.GetPayload().(type) {
 	case *controllerpb.ControlMessage_ConfigCommand:
-		if st.sidecar.hasHeartbeats() {
+		if st.sidecar != nil {
 			st.sidecar.heartbeats.OnAnnouncement()
 		}
 		st.burst.beginMessage()
@@ -46,7 +46,7 @@ func (st *stream) handleNote(sidecarNote *slimcppb.SidecarNote) bool {
 		st.sidecar.goneForGood.Store(sidecarNote.GetGoodbye())
 		st.sidecar.nodeGone.Store(true)
 		st.end(errNodeGone)
-	case sidecarNote.GetBeat() != nil && st.sidecar.hasHeartbeats():
+	case sidecarNote.GetBeat() != nil:
 		st.sidecar.heartbeats.OnEcho(sidecarNote.GetBeat())
 	case sidecarNote.GetReport() != nil:
 		st.handleReport(sidecarNote.GetReport())

@@ -113,7 +113,7 @@ func (st *stream) endForRevokedSecret() {
 
 // notifyRevoked makes a sidecar give up its node's links.
 func (st *stream) notifyRevoked() {
-	st.outbox.offer(note.NewAckMessage(&slimcppb.SidecarNote{Evicted: true, SecretRevoked: true}))
+	st.outbox.offer(note.NewAckMessage(&slimcppb.SidecarNote{SecretRevoked: true}))
 	st.flush()
 }
 

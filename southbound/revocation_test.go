@@ -164,18 +164,21 @@ func TestASidecarHearsOfTheNewSecretAndOfTheRevocation(t *testing.T) {
 		}
 		bubble.Pass(time.Minute)
 		for _, n := range []*node{n, r.withSidecar(secretOfA)} { // The second has been cut off, and comes back.
-			if got := n.lastNote((*slimcppb.SidecarNote).GetSecretRevoked); !got.GetEvicted() {
-				t.Errorf("the note is %v, by which an older sidecar keeps its links", got)
+			if n.lastNote((*slimcppb.SidecarNote).GetSecretRevoked) == nil {
+				t.Error("no note says that the secret is revoked")
 			}
 		}
 	})
 }
 
+// endsLinks reports whether a note makes a sidecar give up its node's links.
+func endsLinks(got *slimcppb.SidecarNote) bool { return got.GetEvicted() || got.GetSecretRevoked() }
+
 func TestARefusedSidecarKeepsItsLinksUnlessItsLastSecretIsRevoked(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.require(map[string]string{"a": secretOfA})
 		r.withSidecar(secretOfA)
-		if got := r.withSidecar(secretOfB).lastNote((*slimcppb.SidecarNote).GetEvicted); got != nil {
+		if got := r.withSidecar(secretOfB).lastNote(endsLinks); got != nil {
 			t.Errorf("the note is %v", got)
 		}
 	})
@@ -190,7 +193,7 @@ func TestASecretThatWasRevokedBeforeTheUpgradeCostsNoLinks(t *testing.T) {
 				TokenHash: []byte{1}, Credential: "shared_secret:" + auth.Fingerprint([]byte(secretOfA)),
 			}}})
 			r.changeSecretOfA(secretOfB, 0)
-			if got := r.withSidecar(secretOfA).lastNote((*slimcppb.SidecarNote).GetEvicted); got != nil {
+			if got := r.withSidecar(secretOfA).lastNote(endsLinks); got != nil {
 				t.Errorf("the note is %v", got)
 			}
 		})

@@ -27,8 +27,7 @@ type Roster interface {
 // rosterEntry has the reports from a stream's sidecar, and the list of replicas that it was sent.
 // Service.mu guards it.
 type rosterEntry struct {
-	// report is the sidecar's status report. It is nil for a sidecar of 0.4.0, which also gets no list
-	// of replicas.
+	// report is the sidecar's status report.
 	report          *slimcppb.SidecarReport
 	sentReplicaList *slimcppb.ReplicaList
 	// traffic is the latest traffic report. It is kept in case the stream gets a new session, which the
@@ -98,7 +97,7 @@ func (s *Service) sendReplicaLists(ctx context.Context) {
 		defer s.mu.Unlock()
 		for session, st := range s.callableSessions {
 			entry := &st.registration.rosterEntry
-			if st.sidecar == nil || entry.report == nil || entry.sentReplicaList == link.replicaList {
+			if st.sidecar == nil || entry.sentReplicaList == link.replicaList {
 				continue
 			}
 			if _, registered := view.SessionNode(session); registered && st.outbox.tryOffer(message, nil) {

@@ -18,7 +18,7 @@ func withRoster(t *testing.T, play func(*testing.T, *rig, *roster.Roster)) {
 	runWith(t, southbound.Options{Roster: own, SetTraffic: own.SetTraffic}, func(t *testing.T, r *rig) { play(t, r, own) })
 }
 
-// reporting registers a node as a sidecar does. One of 0.4.0 has no report.
+// reporting registers a node as a sidecar does.
 func (r *rig) reporting(group string, report *slimcppb.SidecarReport) *node {
 	n := r.open(true, note.Header, note.New)
 	n.send(registerMessage(note.Attach(request(group, "1"), &slimcppb.SidecarNote{Report: report})))
@@ -44,11 +44,11 @@ func (n *node) expectReplicas(want string) {
 
 func TestSidecarGetsEachListOfReplicasOnce(t *testing.T) {
 	withRoster(t, func(_ *testing.T, r *rig, own *roster.Roster) {
-		current, older := r.reporting("a", &slimcppb.SidecarReport{Version: "1"}), r.reporting("b", nil)
+		current := r.reporting("a", &slimcppb.SidecarReport{Version: "1"})
 		current.expectReplicas("cp-1:1")
 		own.SetAddress("cp-1:2")
 		current.expectReplicas("cp-1:2")
-		older.expectReplicas("")
+		current.expectReplicas("")
 	})
 }
 

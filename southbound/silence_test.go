@@ -103,7 +103,7 @@ func TestBriefListsLeaveOutPeers(t *testing.T) {
 			for _, entry := range answer.Connections {
 				configurations += len(entry.GetConfigData())
 			}
-			if want := map[bool][2]int{false: {3, 6}, true: {2, 4}}[brief]; len(answer.Connections) != want[0] || configurations != want[1] {
+			if want := map[bool][2]int{false: {3, 6}, true: {2, 0}}[brief]; len(answer.Connections) != want[0] || configurations != want[1] {
 				t.Errorf("brief %v: %d connections, %d bytes of configurations, want %v", brief, len(answer.Connections), configurations, want)
 			}
 		}

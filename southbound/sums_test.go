@@ -15,12 +15,10 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// summedList asks a sidecar with these further headers for a digest. It answers with a route over a
-// link, and with the sums unless they are nil.
-func (r *rig) summedList(digest *slimcppb.DigestRequest, sums *slimcppb.RouteSums, headers ...string) (
-	*slimcppb.SumRoutes, southbound.Answer,
-) {
-	n := r.open(true, append(headers, note.Header, note.Continued)...)
+// summedList asks a sidecar for a digest. It answers with a route over a link, and with the sums unless
+// they are nil.
+func (r *rig) summedList(digest *slimcppb.DigestRequest, sums *slimcppb.RouteSums) (*slimcppb.SumRoutes, southbound.Answer) {
+	n := r.open(true, note.Header, note.Continued)
 	n.send(registerMessage(request("a", "n")))
 	synctest.Wait()
 	answers := r.call(southbound.Call{
@@ -49,7 +47,7 @@ func TestSumsOfASidecarAreTakenWithWhatItLeftInTheList(t *testing.T) {
 		sums := &slimcppb.RouteSums{
 			Digest: &slimcppb.Digest{Connections: []uint64{3}, Sums: []uint64{4}}, Peers: &slimcppb.PeerSums{Offered: 5},
 		}
-		asked, answer := r.summedList(&slimcppb.DigestRequest{Seed: 7}, sums, note.SumsHeader, note.SumsVersion)
+		asked, answer := r.summedList(&slimcppb.DigestRequest{Seed: 7}, sums)
 		if asked.GetDigest().GetSeed() != 7 || asked.GetPeerSeed() != 9 {
 			t.Errorf("the sidecar is asked for %v", asked)
 		}
@@ -59,22 +57,13 @@ func TestSumsOfASidecarAreTakenWithWhatItLeftInTheList(t *testing.T) {
 	})
 }
 
-func TestSumsAreMadeByTheReplicaIfTheSidecarCannot(t *testing.T) {
-	for what, test := range map[string]struct {
-		headers []string
-		names   [][]byte
-	}{
-		"0.3.0":          {},
-		"another hash":   {headers: []string{note.SumsHeader, "2"}},
-		"a long request": {[]string{note.SumsHeader, note.SumsVersion}, [][]byte{make([]byte, note.MaxListBytes)}},
-	} {
-		run(t, func(t *testing.T, r *rig) {
-			asked, answer := r.summedList(&slimcppb.DigestRequest{Seed: 7, Names: test.names}, nil, test.headers...)
-			if sum, _ := brief.Sum(answer.Digest, 3); asked != nil || sum != brief.Hash(7, name("x").Key().Encoded(), "link") {
-				t.Errorf("%s: the sidecar is asked: %v; the answer is %+v", what, asked != nil, answer)
-			}
-		})
-	}
+func TestSumsAreMadeByTheReplicaIfTheRequestIsTooLong(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		asked, answer := r.summedList(&slimcppb.DigestRequest{Seed: 7, Names: [][]byte{make([]byte, note.MaxListBytes)}}, nil)
+		if sum, _ := brief.Sum(answer.Digest, 3); asked != nil || sum != brief.Hash(7, name("x").Key().Encoded(), "link") {
+			t.Errorf("the sidecar is asked: %v; the answer is %+v", asked != nil, answer)
+		}
+	})
 }
 
 func TestSumsThatAreMissingOrTooManyFailTheCall(t *testing.T) {
@@ -84,7 +73,7 @@ func TestSumsThatAreMissingOrTooManyFailTheCall(t *testing.T) {
 		"too long": {Digest: &slimcppb.Digest{Sums: make([]uint64, note.MaxListBytes/8)}},
 	} {
 		run(t, func(t *testing.T, r *rig) {
-			_, answer := r.summedList(&slimcppb.DigestRequest{}, sums, note.SumsHeader, note.SumsVersion)
+			_, answer := r.summedList(&slimcppb.DigestRequest{}, sums)
 			if !errors.Is(answer.Err, southbound.ErrAnswerTooLarge) || answer.Routes != nil {
 				t.Errorf("%s: %d routes, and the error %v", what, len(answer.Routes), answer.Err)
 			}
@@ -93,13 +82,13 @@ func TestSumsThatAreMissingOrTooManyFailTheCall(t *testing.T) {
 }
 
 func TestANoteStandsForTheRoutesOfAnAcknowledgementOnlyIfItWasAskedFor(t *testing.T) {
-	for version, short := range map[string]bool{note.AcksVersion: true, "2": false} {
+	for _, short := range []bool{true, false} {
 		run(t, func(t *testing.T, r *rig) {
-			n := r.open(true, note.AcksHeader, version, note.Header, note.Continued)
+			n := r.open(true, note.Header, note.Continued)
 			n.send(registerMessage(request("a", "n")))
 			synctest.Wait()
 			command := push.AppendRoute(nil, push.RoutesToSet, name("x").Key(), "link")
-			answers := r.call(southbound.Call{NodeID: "a/n", Session: r.session("a/n"), Term: 1, Encoded: command, Brief: true})
+			answers := r.call(southbound.Call{NodeID: "a/n", Session: r.session("a/n"), Term: 1, Encoded: command, Brief: short})
 			asked := n.next()
 			for len(asked.GetConfigCommand().GetRoutesToSet()) == 0 {
 				asked = n.next()
@@ -107,7 +96,7 @@ func TestANoteStandsForTheRoutesOfAnAcknowledgementOnlyIfItWasAskedFor(t *testin
 			ack := note.Attach(&controllerpb.ConfigurationCommandAck{OriginalMessageId: asked.GetMessageId()}, &slimcppb.SidecarNote{ShortAck: true})
 			n.send(&controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
 			if answer := <-answers; note.Of(asked).GetShortAck() != short || answer.AllRoutesDone != short {
-				t.Errorf("version %s: the sidecar gets the note %v, and the answer is %+v", version, note.Of(asked), answer)
+				t.Errorf("brief %t: the sidecar gets the note %v, and the answer is %+v", short, note.Of(asked), answer)
 			}
 		})
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
-	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/join"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/northbound/rows"
@@ -71,11 +70,7 @@ func addGroupCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 
 func removeGroup(c *client.Client, printer *output.Printer, command *cobra.Command, name string) error {
 	request := &slimcppb.RemoveSecretRequest{Group: name}
-	err := submitAndPrint(c, printer, command, "remove group "+name, request, client.API.RemoveSecret, removedText(groupNoun(), name), name)
-	if _, known := c.Changed(); err == nil && !known {
-		output.Warn(command, `the replica is of an earlier version, which takes any name: check with "group list" that the group is gone`)
-	}
-	return err
+	return submitAndPrint(c, printer, command, "remove group "+name, request, client.API.RemoveSecret, removedText(groupNoun(), name), name)
 }
 
 func fetchGroups(c *client.Client, command *cobra.Command, action string, word groupTermAndRPCs) ([]*controlplanepb.DomainEntry, error) {
@@ -92,15 +87,8 @@ const noNodesCell = "(no nodes connected)"
 
 func listGroups(l *lister, command *cobra.Command) error {
 	var groups []*slimcppb.GroupRow
-	request := &controlplanepb.ListDomainsRequest{}
-	err := l.readRows(command, "list groups", func(ctx context.Context, api client.API) (err error) {
-		groups, err = client.ReceiveAll(api.ListGroupRows(ctx, request))
-		return err
-	}, func(ctx context.Context, api client.API) error {
-		answer, err := api.ListGroups(ctx, request)
-		groups = xslices.Map(answer.GetDomains(), func(entry *controlplanepb.DomainEntry) *slimcppb.GroupRow {
-			return &slimcppb.GroupRow{Entry: entry, State: "UNKNOWN", NodeCount: uint32(len(entry.GetNodes()))}
-		})
+	err := l.client.Connect(command, 0, "list groups", func(ctx context.Context, api client.API) (err error) {
+		groups, err = client.ReceiveAll(api.ListGroupRows(ctx, &controlplanepb.ListDomainsRequest{}))
 		return err
 	})
 	if err != nil {

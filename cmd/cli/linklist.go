@@ -10,7 +10,6 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
-	"github.com/slim-cp/slim-cp/northbound/rows"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -48,12 +47,8 @@ func (l *linkList) request() *controlplanepb.LinkListRequest {
 
 func (l *linkList) run(command *cobra.Command) error {
 	var links []*slimcppb.LinkRow
-	err := l.readRows(command, "list links", func(ctx context.Context, api client.API) (err error) {
+	err := l.client.Connect(command, 0, "list links", func(ctx context.Context, api client.API) (err error) {
 		links, err = client.ReceiveAll(api.ListLinkRows(ctx, l.request()))
-		return err
-	}, func(ctx context.Context, api client.API) error {
-		entries, err := client.ReceiveAll(api.ListLinks(ctx, l.request()))
-		links = xslices.Map(entries, rows.LinkOfEntry)
 		return err
 	})
 	if err == nil && len(links) == 0 {

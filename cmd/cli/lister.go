@@ -1,12 +1,9 @@
 package cli
 
 import (
-	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
@@ -22,8 +19,6 @@ type lister struct {
 	options output.ListOptions // --sort and --watch
 	group   groupFilter
 	verbose verboseFlag
-	// lacksRows is true if the list has come from a replica without RowService.
-	lacksRows bool
 }
 
 func newLister(c *client.Client, printer *output.Printer) *lister {
@@ -48,21 +43,9 @@ func (l *lister) addSortFlag(command *cobra.Command, list output.Listing) {
 	cmdline.CompleteFlag(command, output.SortFlag, cobra.FixedCompletions(list.SortKeys(), cobra.ShellCompDirectiveNoFileComp))
 }
 
-// readRows reads a list by RowService, and from a replica that is not upgraded yet by upstream's API.
-func (l *lister) readRows(command *cobra.Command, action string, own, upstream func(context.Context, client.API) error) error {
-	return l.client.Connect(command, 0, action, func(ctx context.Context, api client.API) error {
-		err := own(ctx, api)
-		if l.lacksRows = status.Code(err) == codes.Unimplemented; !l.lacksRows {
-			return err
-		}
-		return upstream(ctx, api)
-	})
-}
-
-// withRow returns a row's entry with the row's other fields as further keys, or only the entry if the replica
-// has sent no rows.
+// withRow returns a row's entry with the row's other fields as further keys. A table needs only the entry.
 func (l *lister) withRow(entry, row proto.Message) any {
-	if l.lacksRows || l.printer.Format.IsHumanReadable() {
+	if l.printer.Format.IsHumanReadable() {
 		return entry
 	}
 	return output.ExtendByRow(entry, row)
@@ -85,10 +68,6 @@ func (l *lister) print(command *cobra.Command, list output.Listing) error {
 // finish writes the items of writer, with the heading and the footer of list. It fails if the list is empty
 // because --group names an unknown group.
 func (l *lister) finish(command *cobra.Command, writer *output.ListWriter, list output.Listing) error {
-	if l.lacksRows {
-		output.Warn(command, "the replica is of an earlier version, so this list lacks states, sidecars, mTLS and traffic: "+
-			"read them with the slim-cp of that version")
-	}
 	if writer.IsEmpty() && !l.options.Watched { // With --watch, the group may appear later.
 		if err := l.group.check(command, l.client); err != nil {
 			return err

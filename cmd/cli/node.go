@@ -71,11 +71,8 @@ func warnOfDuplicate(command *cobra.Command, node *slimcppb.NodeRow) {
 
 func listNodes(l *lister, command *cobra.Command) error {
 	var nodes []*slimcppb.NodeRow
-	err := l.readRows(command, "list nodes", func(ctx context.Context, api client.API) (err error) {
+	err := l.client.Connect(command, 0, "list nodes", func(ctx context.Context, api client.API) (err error) {
 		nodes, err = client.ReceiveAll(api.ListNodeRows(ctx, &controlplanepb.NodeListRequest{}))
-		return err
-	}, func(ctx context.Context, api client.API) (err error) {
-		nodes, err = nodeRowsOfEntries(ctx, api)
 		return err
 	})
 	if err != nil {

@@ -155,11 +155,9 @@ func TestLongValuesAreShortened(t *testing.T) {
 	}
 }
 
-func TestNodeListWarnsOfDuplicateIDs(t *testing.T) {
+func TestSlimctlsNodeListWarnsOfDuplicateIDs(t *testing.T) {
 	isolate(t)
-	server := &crowded{}
-	server.earlier = true // Only upstream's list has the ids in its trailer.
-	got := runLine(t, serve(t, server), "node list -o json", exit.Done)
+	got := run(t, Options{Dialect: Slimctl, Server: serve(t, &crowded{})}, "c", "node", "list", "--output", "json")
 	clitest.WantParts(t, got.Stderr, `Warning: two processes use the id gamma/g\x1b;`)
 	if !json.Valid([]byte(got.Stdout)) {
 		t.Errorf("the warning spoils the document:\n%s", got.Stdout)

@@ -42,7 +42,7 @@ func (l *routeList) run(command *cobra.Command) error {
 	}
 	var routes *routeRows
 	// Each attempt begins anew, since a replica may fail in the middle of the list.
-	err := l.readRows(command, "list routes", func(ctx context.Context, api client.API) error {
+	err := l.client.Connect(command, 0, "list routes", func(ctx context.Context, api client.API) error {
 		routes = l.newRows(command)
 		stream, err := api.ListRoutePages(ctx, l.request())
 		return client.ReceiveEach(stream, err, func(page *slimcppb.RoutePage) {
@@ -50,11 +50,7 @@ func (l *routeList) run(command *cobra.Command) error {
 				routes.add(route)
 			}
 		})
-	}, func(ctx context.Context, api client.API) error {
-		routes = l.newRows(command)
-		return routes.addEntries(ctx, api)
 	})
-	l.lacksRows = false // A page has nothing but upstream's entries.
 	if err == nil && routes.received == 0 {
 		err = l.filter.check(command, l.client, "list routes")
 	}

@@ -97,7 +97,7 @@ func (s *snapshotSave) run(command *cobra.Command, path string) error {
 }
 
 // withoutSecrets wraps receive so that it writes the snapshot with its secrets redacted. The client
-// redacts in memory, since an older server would ignore such an option and send the secrets.
+// redacts in memory, since the API has no such option.
 func withoutSecrets(receive func(io.Writer) error) func(io.Writer) error {
 	return func(w io.Writer) error {
 		var whole bytes.Buffer

@@ -34,8 +34,6 @@ type stub struct {
 	slimcppb.UnimplementedTrafficServiceServer
 
 	empty bool
-	// earlier makes it a replica that has no rows, and does not say whether a removal has changed anything.
-	earlier bool
 	// fail, if set, is the answer to every call.
 	fail error
 	// hang makes every call wait for its deadline.
@@ -295,9 +293,7 @@ func (s *stub) SetSecret(ctx context.Context, request *slimcppb.SetSecretRequest
 }
 
 func (s *stub) RemoveSecret(ctx context.Context, request *slimcppb.RemoveSecretRequest) (*slimcppb.SiteChange, error) {
-	if !s.earlier {
-		_ = grpc.SetHeader(ctx, metadata.Pairs(northbound.ChangedKey, "true"))
-	}
+	_ = grpc.SetHeader(ctx, metadata.Pairs(northbound.ChangedKey, "true"))
 	return &slimcppb.SiteChange{}, s.note(ctx, "RemoveSecret", request)
 }
 
@@ -401,7 +397,7 @@ func serveUntil(t *testing.T, s services, options ...grpc.ServerOption) (string,
 	}
 	if lists, ok := s.(slimcppb.RowServiceServer); ok {
 		slimcppb.RegisterRowServiceServer(server, lists)
-	} else if base, ok := s.(interface{ isEarlier() bool }); ok && !base.isEarlier() {
+	} else {
 		slimcppb.RegisterRowServiceServer(server, rowsOfEntries{entries: s})
 	}
 	stopped := make(chan struct{})

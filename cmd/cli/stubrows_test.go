@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"strings"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -13,8 +12,6 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
-
-func (s *stub) isEarlier() bool { return s.earlier }
 
 // rowsOfEntries serves upstream's lists of a stub as rows.
 type rowsOfEntries struct {
@@ -40,6 +37,13 @@ func (s rowsOfEntries) ListLinkRows(request *controlplanepb.LinkListRequest, str
 	return s.entries.ListLinks(request, asRows[controlplanepb.LinkEntry, slimcppb.LinkRow]{stream, rows.LinkOfEntry})
 }
 
+func (s rowsOfEntries) ListRoutePages(request *controlplanepb.RouteListRequest, stream grpc.ServerStreamingServer[slimcppb.RoutePage]) error {
+	pageOf := func(entry *controlplanepb.RouteEntry) *slimcppb.RoutePage {
+		return &slimcppb.RoutePage{Entries: []*controlplanepb.RouteEntry{entry}}
+	}
+	return s.entries.ListRoutes(request, asRows[controlplanepb.RouteEntry, slimcppb.RoutePage]{stream, pageOf})
+}
+
 func (s rowsOfEntries) ListGroupRows(request *controlplanepb.ListDomainsRequest, stream grpc.ServerStreamingServer[slimcppb.GroupRow]) error {
 	answer, err := s.entries.ListGroups(stream.Context(), request)
 	if err != nil {
@@ -49,20 +53,6 @@ func (s rowsOfEntries) ListGroupRows(request *controlplanepb.ListDomainsRequest,
 		count := uint32(len(entry.GetNodes()))
 		return &slimcppb.GroupRow{Entry: entry, State: []string{rows.NoNodes, rows.Connected}[min(count, 1)], NodeCount: count, ConnectedNodes: count}
 	})...)
-}
-
-// A count of 0 that the replica has never sent would read as an outage.
-func TestCommandsSayWhatAnEarlierReplicaCannotTell(t *testing.T) {
-	isolate(t)
-	server := serve(t, &stub{earlier: true})
-	for _, noun := range []string{"node", "group", "link"} {
-		got := runLine(t, server, noun+" list -o json", exit.Done)
-		if !strings.Contains(got.Stdout, "alpha/gateway-1") || strings.Contains(got.Stdout, `"state"`) || !strings.Contains(got.Stderr, "earlier version") {
-			t.Errorf("%s: %+v", noun, got)
-		}
-	}
-	clitest.WantParts(t, runLine(t, server, "group remove alhpa", exit.Done).Stderr, "takes any name")
-	clitest.WantNoParts(t, runLine(t, server, "route list", exit.Done).Stderr, "earlier version")
 }
 
 func TestAChangeQuotesANameAsTyped(t *testing.T) {

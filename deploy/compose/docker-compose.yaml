@@ -1,7 +1,6 @@
 # Three replicas on one machine. Run "make image" first, and in this directory:
 #   slim-cp config generate cp-1 cp-2 cp-3 --address slim-cp --hubs hub-a,hub-b --dir private
 #   chmod -R a+rX private/replicas private/operators
-# A cluster from the compose file of 0.3.0 keeps that version's directory, and needs only the new image.
 version: "2.4" # for docker-compose 1
 
 x-replica: &replica

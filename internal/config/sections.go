@@ -187,7 +187,7 @@ func (s *Sessions) keys() table {
 }
 
 // holdTime decodes sessions.hold, the time for which a node may be cut off. It leaves the field nil for
-// the default value, so that a file that states the default also works on a cluster before schema 6.
+// the default value, so that a file that states the default equals one that leaves it out.
 func holdTime(to **time.Duration) decodeFunc {
 	return func(v value) {
 		limit := defaultHold

@@ -74,7 +74,7 @@ func Keys() []string {
 }
 
 // holdTimeKey returns the key sessions.hold, the time for which a node may be cut off. It omits the
-// default, so that the file also works on a cluster before schema 6.
+// default, which the state does not store.
 func holdTimeKey(graces *slimcppb.Graces) configKey {
 	if graces == nil || graces.HoldMs == nil {
 		return scalar("hold", "")

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc/test/bufconn"
@@ -173,16 +172,11 @@ func TestARevokedKeyClosesItsConnectionsUnlessAnotherClusterSaysSo(t *testing.T)
 	})
 }
 
-// The lists of 0.9.0 name no cluster and no proven links.
-func TestWithAnOlderListOnlyAnEvictionClosesAConnection(t *testing.T) {
+func TestAnEvictionClosesAConnectionAndTheEndOfThePortDoesNot(t *testing.T) {
 	withStar(t, func(t *testing.T, hub, a, b *site) {
 		ofA, ofB := a.dial(hub), b.dial(hub)
 		expect(t, "both get in", reachesNode(ofA) && reachesNode(ofB))
-		hub.trust()
-		<-time.After(time.Hour)
-		expect(t, "connections outlast their keys", reachesNode(ofA) && reachesNode(ofB))
-		expect(t, "a new one is refused", !reachesNode(a.dial(hub)))
-		hub.SetNeighbours(&slimcppb.NeighbourList{Evicted: []string{"a"}})
+		hub.SetNeighbours(&slimcppb.NeighbourList{Evicted: []string{"a"}, Neighbours: []*slimcppb.Neighbour{neighbour("b", "first")}})
 		expect(t, "only the evicted group is cut off", !reachesNode(ofA) && reachesNode(ofB))
 		hub.StopAccepting()
 		hub.Refresh()
@@ -200,10 +194,11 @@ func TestEvictionThatHasEndedStillClosesTheOldKeysConnections(t *testing.T) {
 		replaced, allowed := neighbour("a", "second"), neighbour("b", "first")
 		replaced.Evictions, allowed.Evictions = 1, 1
 		hub.StopAccepting()
-		hub.trust(replaced, allowed)
+		// Each list is of another cluster, so that it revokes no key, and only an eviction closes a connection.
+		hub.SetNeighbours(&slimcppb.NeighbourList{ClusterId: "second", Neighbours: []*slimcppb.Neighbour{replaced, allowed}})
 		expect(t, "only the site that was allowed again stays", !reachesNode(ofA) && reachesNode(ofB))
 		allowed.Keys = neighbour("b", "second").GetKeys()
-		hub.trust(allowed)
+		hub.SetNeighbours(&slimcppb.NeighbourList{ClusterId: "third", Neighbours: []*slimcppb.Neighbour{allowed}})
 		expect(t, "a later change of its secret is no eviction", reachesNode(ofB))
 	})
 }

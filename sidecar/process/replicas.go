@@ -132,8 +132,8 @@ func (l *replicaCache) currentAddresses() (addresses []string) {
 }
 
 // update replaces the cached list of replicas, and saves it. A member keeps its old address if the new
-// list has none for it, as happens while it is down or runs 0.4.0. That member may later be the only
-// one that can be reached.
+// list has none for it, as happens while it is down. That member may later be the only one that
+// can be reached.
 func (l *replicaCache) update(list *slimcppb.ReplicaList) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

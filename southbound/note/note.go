@@ -18,22 +18,6 @@ const (
 	New = "new"
 	// Continued means that the node still has the links and routes from an earlier stream of the sidecar.
 	Continued = "continued"
-	// SumsHeader is sent by a sidecar that can replace route lists by checksums (protocol H7).
-	SumsHeader = "slim-cp-sidecar-sums"
-	// SumsVersion is the value of SumsHeader. It identifies the hash functions, and what is left out of a list.
-	SumsVersion = "1"
-	// LedgerHeader is sent by a sidecar that keeps a ledger (protocol H10, H11).
-	LedgerHeader = "slim-cp-sidecar-ledger"
-	// LedgerVersion is the value of LedgerHeader. It identifies the hash functions of the ledger's checksums.
-	LedgerVersion = "1"
-	// BeatsHeader is sent by a sidecar that reads a replica's Greeting and echoes heartbeats (protocol H8).
-	BeatsHeader = "slim-cp-sidecar-beats"
-	// BeatsVersion is the value of BeatsHeader.
-	BeatsVersion = "1"
-	// AcksHeader is sent by a sidecar that can shorten acknowledgements (protocol H7).
-	AcksHeader = "slim-cp-sidecar-acks"
-	// AcksVersion is the value of AcksHeader.
-	AcksVersion = "1"
 
 	// RouteKept is the error text with which a sidecar refuses to delete the route of a name that has
 	// just requested a session. The node never gets that deletion (protocol H15).

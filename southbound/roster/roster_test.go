@@ -48,7 +48,7 @@ func newPair(t *testing.T) *pair {
 	return p
 }
 
-// startB serves a roster as "b". Nil stands for a replica of 0.4.0.
+// startB serves a roster as "b". Nil stands for a replica that does not serve its page.
 func (p *pair) startB(b *roster.Roster) (stop func()) {
 	server, port := grpc.NewServer(), bufconn.Listen(64<<10)
 	if b != nil {

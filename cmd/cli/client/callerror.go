@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/code"
@@ -12,9 +11,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/internal/network/dial"
-	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-
-	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // callError is the error of a call that the control plane refused or did not answer.
@@ -98,16 +94,8 @@ func (e *callError) hint() string {
 		return e.server.connectionHint(failure, e.program)
 	case answer != codes.Unimplemented || failure.UnknownService == "":
 		return ""
-	case slices.Contains(servicesOfEveryVersion, failure.UnknownService):
-		return "that is not the northbound port of a slim-cp"
 	}
-	return "that replica is older than this command, or this is not its northbound port"
-}
-
-// servicesOfEveryVersion are served by the northbound port of every replica.
-var servicesOfEveryVersion = []string{
-	controlplanepb.ControlPlaneService_ServiceDesc.ServiceName,
-	slimcppb.ClusterService_ServiceDesc.ServiceName, slimcppb.MonitorService_ServiceDesc.ServiceName,
+	return "that is not the northbound port of a slim-cp, or that replica is older than this command"
 }
 
 // connectionHint guesses why a connection could not be established. A server that requires TLS or a

@@ -77,7 +77,7 @@ const (
 )
 
 // changeReport records whether the calls of a command have changed anything. Only the answer to a change
-// says so, and not that of a replica before 0.10.0.
+// says so.
 type changeReport struct{ changed atomic.Pointer[bool] }
 
 func (r *changeReport) record(event stats.RPCStats) {

@@ -383,7 +383,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type SidecarListServiceClient interface {
 	// ListSidecars lists the reports of the connected nodes' sidecars. It leaves out those at a
-	// replica that cannot be reached, or is too old to list them.
+	// replica that cannot be reached.
 	ListSidecars(ctx context.Context, in *ListSidecarsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SidecarEntry], error)
 }
 
@@ -419,7 +419,7 @@ type SidecarListService_ListSidecarsClient = grpc.ServerStreamingClient[SidecarE
 // for forward compatibility.
 type SidecarListServiceServer interface {
 	// ListSidecars lists the reports of the connected nodes' sidecars. It leaves out those at a
-	// replica that cannot be reached, or is too old to list them.
+	// replica that cannot be reached.
 	ListSidecars(*ListSidecarsRequest, grpc.ServerStreamingServer[SidecarEntry]) error
 	mustEmbedUnimplementedSidecarListServiceServer()
 }

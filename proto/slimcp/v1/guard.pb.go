@@ -34,7 +34,7 @@ const (
 	GuardReason_GUARD_REASON_SUBSCRIPTION GuardReason = 4  // The tenant may not announce the name that it subscribes to.
 	GuardReason_GUARD_REASON_STEERING     GuardReason = 5  // The message names a connection of the hub, with forward_to or recv_from.
 	GuardReason_GUARD_REASON_FALSE_NAME   GuardReason = 6  // The text of a name does not match its hashes.
-	GuardReason_GUARD_REASON_TOO_LARGE    GuardReason = 10 // The message could exceed the limit of the next node. From 0.7.0 on.
+	GuardReason_GUARD_REASON_TOO_LARGE    GuardReason = 10 // The message could exceed the limit of the next node.
 	// The reasons below end the connection.
 	GuardReason_GUARD_REASON_NO_LINK      GuardReason = 7 // The connection is from an application or a peer, and is no link.
 	GuardReason_GUARD_REASON_FOREIGN_LINK GuardReason = 8 // The connection has the id of another group's link.

@@ -92,7 +92,7 @@ type Recall struct {
 	// True if the sidecar has not repeated its node's names on this stream, since the state already
 	// had them.
 	Resumed       bool          `protobuf:"varint,2,opt,name=resumed,proto3" json:"resumed,omitempty"`
-	Pins          *RecalledPins `protobuf:"bytes,3,opt,name=pins,proto3" json:"pins,omitempty"` // absent if not requested, if there are too many, or if the sidecar is too old
+	Pins          *RecalledPins `protobuf:"bytes,3,opt,name=pins,proto3" json:"pins,omitempty"` // absent if not requested, or if there are too many
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -238,7 +238,7 @@ func (x *ReportedSessions) GetCounters() []uint64 {
 // SidecarReport is what a sidecar reports about itself.
 type SidecarReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`                               // empty for 0.4.0 or older, which sends no report
+	Version       string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
 	WriteFailure  string                 `protobuf:"bytes,2,opt,name=write_failure,json=writeFailure,proto3" json:"write_failure,omitempty"` // the files that it cannot write, and why; empty: none
 	Guards        bool                   `protobuf:"varint,3,opt,name=guards,proto3" json:"guards,omitempty"`                                // True if the sidecar acts on GuardTerms, as it does from 0.6.0 on.
 	Unreached     string                 `protobuf:"bytes,4,opt,name=unreached,proto3" json:"unreached,omitempty"`                           // the addresses of the other replicas, if it reaches only one of several

@@ -237,13 +237,13 @@ type SidecarNote struct {
 	// To the sidecar, in a request for the route list. The last chunk of the answer carries the sums.
 	SumRoutes *SumRoutes `protobuf:"bytes,8,opt,name=sum_routes,json=sumRoutes,proto3" json:"sum_routes,omitempty"`
 	RouteSums *RouteSums `protobuf:"bytes,9,opt,name=route_sums,json=routeSums,proto3" json:"route_sums,omitempty"`
-	// To a sidecar that supports heartbeats, in the first message of a stream.
+	// To the sidecar, in the first message of a stream.
 	Greeting *Greeting `protobuf:"bytes,10,opt,name=greeting,proto3" json:"greeting,omitempty"`
-	// To a sidecar that supports heartbeats, which sends the stamp back.
+	// To the sidecar, which sends the stamp back.
 	Beat *Beat `protobuf:"bytes,11,opt,name=beat,proto3" json:"beat,omitempty"`
 	// To the replica, in the registration and after each change.
 	Report *SidecarReport `protobuf:"bytes,13,opt,name=report,proto3" json:"report,omitempty"`
-	// To a sidecar that has sent a report. Each list replaces the one before.
+	// To the sidecar. Each list replaces the one before.
 	Replicas *ReplicaList `protobuf:"bytes,14,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	// To the sidecar, in a request for the connections. The last chunk of the answer carries the recall.
 	RecallRequest *RecallRequest `protobuf:"bytes,17,opt,name=recall_request,json=recallRequest,proto3" json:"recall_request,omitempty"`
@@ -254,7 +254,7 @@ type SidecarNote struct {
 	// To a replica that has sent known_names, with each message in which the node announces or
 	// withdraws names. Back to the sidecar: the log has this notice, and all before it.
 	Notice *Notice `protobuf:"bytes,20,opt,name=notice,proto3" json:"notice,omitempty"`
-	// To a replica whose terms allow it. It is repeated until the answer lets the node stop.
+	// To the replica. It is repeated until the answer lets the node stop.
 	StopRequest *StopRequest `protobuf:"bytes,21,opt,name=stop_request,json=stopRequest,proto3" json:"stop_request,omitempty"`
 	StopAnswer  *StopAnswer  `protobuf:"bytes,22,opt,name=stop_answer,json=stopAnswer,proto3" json:"stop_answer,omitempty"`
 	// To the sidecar, in a command. The acknowledgement carries the result.
@@ -262,20 +262,19 @@ type SidecarNote struct {
 	LinkProbeResult *LinkProbeResult `protobuf:"bytes,24,opt,name=link_probe_result,json=linkProbeResult,proto3" json:"link_probe_result,omitempty"`
 	// To the replica, with node_gone: the node's pod ends, so its id will not return (protocol D9).
 	Goodbye bool `protobuf:"varint,25,opt,name=goodbye,proto3" json:"goodbye,omitempty"`
-	// To a replica whose terms allow it, when the counts have changed. From 0.6.0 on.
+	// To a replica whose terms allow it, when the counts have changed.
 	Traffic *TrafficReport `protobuf:"bytes,26,opt,name=traffic,proto3" json:"traffic,omitempty"`
-	// To a sidecar that shortens acknowledgements, in the message around a command. Back to the replica, in
-	// an acknowledgement from which the routes were left out because all are done. From 0.6.0 on.
+	// To the sidecar, in the message around a command. Back to the replica, in
+	// an acknowledgement from which the routes were left out because all are done.
 	ShortAck bool `protobuf:"varint,27,opt,name=short_ack,json=shortAck,proto3" json:"short_ack,omitempty"`
-	// To a sidecar that shortens acknowledgements, in place of short_ack around a full state: how
+	// To the sidecar, in place of short_ack around a full state: how
 	// many routes the acknowledgement has if all are done, including those that the node removes.
-	// From 0.6.0 on.
 	RouteAcks uint32 `protobuf:"varint,28,opt,name=route_acks,json=routeAcks,proto3" json:"route_acks,omitempty"`
-	// To a replica whose terms allow it. The leader's answers come in a command. From 0.7.0 on.
+	// To the replica. The leader's answers come in a command.
 	RouteQueries *RouteQueries `protobuf:"bytes,29,opt,name=route_queries,json=routeQueries,proto3" json:"route_queries,omitempty"`
 	RouteAnswers *RouteAnswers `protobuf:"bytes,30,opt,name=route_answers,json=routeAnswers,proto3" json:"route_answers,omitempty"`
 	// To a sidecar, in a route that a command deletes: the name was withdrawn, and the route may stay
-	// if that name has just sent a request (protocol H15). From 0.8.0 on.
+	// if that name has just sent a request (protocol H15).
 	MayKeepRoute  bool `protobuf:"varint,31,opt,name=may_keep_route,json=mayKeepRoute,proto3" json:"may_keep_route,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1069,11 +1068,11 @@ func (x *Neighbour) GetEvictions() uint64 {
 type HoldTerms struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	HoldMs          uint64                 `protobuf:"varint,1,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`                            // hold time: how long the sidecar may be without a replica; 0: no limit
-	ListsNeighbours bool                   `protobuf:"varint,2,opt,name=lists_neighbours,json=listsNeighbours,proto3" json:"lists_neighbours,omitempty"` // The cluster is new enough to answer the sidecar's MTLSOffer.
+	ListsNeighbours bool                   `protobuf:"varint,2,opt,name=lists_neighbours,json=listsNeighbours,proto3" json:"lists_neighbours,omitempty"` // No longer sent.
 	BeatMs          uint32                 `protobuf:"varint,3,opt,name=beat_ms,json=beatMs,proto3" json:"beat_ms,omitempty"`                            // the heartbeat interval; 0: the replica sends no heartbeats
-	StepsAside      bool                   `protobuf:"varint,4,opt,name=steps_aside,json=stepsAside,proto3" json:"steps_aside,omitempty"`                // The replica answers a StopRequest.
+	StepsAside      bool                   `protobuf:"varint,4,opt,name=steps_aside,json=stepsAside,proto3" json:"steps_aside,omitempty"`                // Always true. Only sidecars of 0.10.0 read it.
 	TakesTraffic    bool                   `protobuf:"varint,5,opt,name=takes_traffic,json=takesTraffic,proto3" json:"takes_traffic,omitempty"`          // The replica accepts a TrafficReport.
-	ConfirmsRoutes  bool                   `protobuf:"varint,6,opt,name=confirms_routes,json=confirmsRoutes,proto3" json:"confirms_routes,omitempty"`    // Whichever replica leads answers RouteQueries.
+	ConfirmsRoutes  bool                   `protobuf:"varint,6,opt,name=confirms_routes,json=confirmsRoutes,proto3" json:"confirms_routes,omitempty"`    // Always true. Only sidecars of 0.10.0 read it.
 	// The fingerprint of the group's secret, if the sidecar has registered with the old one and gets no
 	// list of neighbours.
 	NewSecret     string `protobuf:"bytes,7,opt,name=new_secret,json=newSecret,proto3" json:"new_secret,omitempty"`

@@ -31,7 +31,7 @@ const (
 // TrafficService is served on the northbound port.
 type TrafficServiceClient interface {
 	// ListTraffic lists what passes each link. It leaves out the links whose traffic is unknown: those that no
-	// sidecar accepts, or whose sidecar or its replica is too old to report traffic.
+	// sidecar accepts.
 	ListTraffic(ctx context.Context, in *ListTrafficRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LinkTraffic], error)
 }
 
@@ -69,7 +69,7 @@ type TrafficService_ListTrafficClient = grpc.ServerStreamingClient[LinkTraffic]
 // TrafficService is served on the northbound port.
 type TrafficServiceServer interface {
 	// ListTraffic lists what passes each link. It leaves out the links whose traffic is unknown: those that no
-	// sidecar accepts, or whose sidecar or its replica is too old to report traffic.
+	// sidecar accepts.
 	ListTraffic(*ListTrafficRequest, grpc.ServerStreamingServer[LinkTraffic]) error
 	mustEmbedUnimplementedTrafficServiceServer()
 }

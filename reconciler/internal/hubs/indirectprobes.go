@@ -38,7 +38,7 @@ func (w *Watcher) probeIndirectly(view *fsm.View, group string, round int, unrea
 }
 
 // selectProbes returns the probes of a suspected hub for one round. It picks other neighbours in each
-// round, since some sidecars may be too old to answer. A neighbour may probe once for each other hub
+// round, since some sidecars may not answer. A neighbour may probe once for each other hub
 // that it compares with, since such a hub may have died together with the suspect.
 func selectProbes(view *fsm.View, suspect string, round int) (selected []indirectProbe) {
 	var all []indirectProbe

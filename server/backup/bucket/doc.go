@@ -9,6 +9,5 @@
 // the newest. The replica's id keeps two replicas from writing one name. The hash is of the content, so a
 // download can be checked.
 //
-// Version 0.9.0 wrote no folder for the leadership. It takes such a folder for a cluster, and so does not
-// overlook the newer objects.
+// The objects that version 0.9.0 wrote have no folder for the leadership.
 package bucket

@@ -80,21 +80,21 @@ no other peer. Upstream's chart names the port otherwise, so the target is the n
 {{- end }}
 
 {{/*
-Refuses to take pods or callers from a running site by a default. Takes the root, and the live Deployment,
-which is empty at an installation and when Helm asks no cluster.
+Refuses to take pods or callers from a running site by a default, as when it is adopted from upstream's chart.
+Takes the root, and the live Deployment, which is empty for a new site and when Helm asks no cluster.
 */}}
 {{- define "slim-site.checkUpgrade" -}}
 {{- $root := first . }}
 {{- $live := last . }}
-{{- if or $live $root.Release.IsUpgrade }}
+{{- if $live }}
 {{- $missing := list }}
-{{- $pods := dig "spec" "replicas" 2 $live | int }}
+{{- $pods := dig "spec" "replicas" 1 $live | int }}
 {{- if and (kindIs "invalid" $root.Values.replicaCount) (not $root.Values.pairedHub) (gt $pods 1) }}
 {{- $missing = append $missing (printf "replicaCount: set %d to keep the site's pods, or 1, the default" $pods) }}
 {{- end }}
 {{- if and (kindIs "invalid" ($root.Values.networkPolicy).enabled) (ne (dig "metadata" "annotations" "slim-cp/network-policy" "" $live) "true") }}
 {{- $missing = append $missing "networkPolicy.enabled: set false to let every pod reach the site as it does now, or true and name the applications of other namespaces, and all of a paired hub, in networkPolicy.applications" }}
 {{- end }}
-{{- with $missing }}{{ fail (print (ternary "" "Helm cannot see the running site, so it assumes the defaults of 0.9.0. " (not (empty $live))) (join "; " .)) }}{{ end }}
+{{- with $missing }}{{ fail (join "; " .) }}{{ end }}
 {{- end }}
 {{- end }}

@@ -309,6 +309,9 @@ func (s shell) runNodesAndNames(t *testing.T) {
 			s.run(t, r, "slim-cp node "+verb+" $", node)
 		}
 	}
+	// A link that moves is pending only for a moment, and a short-lived state may have no event.
+	s.omit("slim-cp node drain $", ".events[].state=PENDING")
+	s.omit("slim-cp node show $", ".events[].state=PENDING")
 	fleet.Close()
 	eventually(t, "the nodes to be gone", func() bool {
 		nodes, err := observer.Dial(t, r.Northbound).Nodes(t.Context())

@@ -30,10 +30,6 @@ func (r *Replica) newEarlyElections(
 		},
 		Peers: electionPeers{port: p, extendElection: extendElection},
 	})
-	if r.options.disabledWorkarounds.earlyElections {
-		early.Timeout = 0 // Act like an older version, which begins no early elections.
-		return early
-	}
 	p.Register(func(server grpc.ServiceRegistrar) {
 		slimcppb.RegisterElectionServiceServer(server, electionService{earlyElections: early, writeTimes: &r.dir.Log.Disk.Times})
 	})

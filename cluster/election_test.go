@@ -212,14 +212,6 @@ func TestTheTimeoutsApplyUnlessAllVotersAgree(t *testing.T) {
 			t.Errorf("the leader was replaced after %s, with %v early elections", took, e.earlyElections())
 		}
 	}
-	t.Run("a voter is of an older version", func(t *testing.T) {
-		older := func(o *cluster.Options) {
-			if o.Name == "c" {
-				*o = o.Without(cluster.WithoutEarlyElections)
-			}
-		}
-		withThreeAndFive(t, older, wantTimeouts)
-	})
 	t.Run("a voter is down", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			e := newEnsemble(t)

@@ -36,7 +36,7 @@ type electionExtender struct {
 
 // neededElectionTimeout returns the timeout for an election, from the time of one write at the candidate
 // and at a voter, and the number of terms since the last leader. That number covers what no disk has
-// reported, such as a voter of an older version. The first two elections keep the usual timeout, since
+// reported, such as that of a voter that has not answered yet. The first two elections keep the usual timeout, since
 // a split vote is no sign of slowness.
 func neededElectionTimeout(usual, ownWrite, voterWrite time.Duration, lostTerms uint64) time.Duration {
 	backedOff := usual << min(max(lostTerms, 1)-1, maxElectionBackoffs)

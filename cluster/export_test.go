@@ -115,7 +115,6 @@ func WithoutSingleFlight(r *Failpoints)     { r.oneAppendInFlight = true }
 func WithoutReadConfirmation(r *Failpoints) { r.termCheckForReads = true }
 func WithoutAnswersWhileBusy(r *Failpoints) { r.answersWhileBusy = true }
 func WithoutLongerElections(r *Failpoints)  { r.longerElections = true }
-func WithoutEarlyElections(r *Failpoints)   { r.earlyElections = true }
 
 // RestoreMark returns what a restore that begins now notes on the disk.
 func (r *Replica) RestoreMark() []byte {

@@ -51,7 +51,7 @@ func (k *fileKeeper) checkLog() bool {
 	case errors.Is(err, ErrStoreFailed):
 		k.life.fail(err)
 	case err != nil && !k.logIsGone:
-		k.logger.Error("this replica takes no part in Raft without its log: check the disk, or put the file back; "+
+		k.logger.Error("this replica takes no part in Raft without its log: check the disk and its mounts, or put the file back; "+
 			`unless a majority still works, run "slim-cp snapshot save --stale FILE" before it stops`, "error", err)
 		k.dir.Log.Disk.RecordWrite(err)
 	case err == nil && k.logIsGone:

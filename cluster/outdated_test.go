@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/bubble"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // The other two voters run and have a leader, so a recovery would fork the cluster.
@@ -68,4 +70,22 @@ func TestAdviceToRecoverEndsWhenAMemberRefusesTheReplica(t *testing.T) {
 			t.Error("its calls still end with a lost quorum")
 		}
 	})
+}
+
+func TestAdviceNamesTheVolumesIfOtherReplicasHaveTheMembersAddresses(t *testing.T) {
+	for want, formsCluster := range map[string]bool{"mount the volumes of b-": false, "another cluster run in place of b-": true} {
+		synctest.Test(t, func(t *testing.T) {
+			e := newRepairable(t)
+			e.killAll()
+			delete(e.dirs, "b")
+			if b := e.start("b"); formsCluster {
+				must.Succeed(t, b.Init(t.Context()))
+			}
+			c := e.start("c")
+			bubble.PassAndSettle(5 * time.Second)
+			if advice := c.Status(t.Context()).Advice.Text(); !strings.Contains(advice, want) || strings.Contains(advice, "recover") == formsCluster {
+				t.Errorf("the advice is %q, want %q", advice, want)
+			}
+		})
+	}
 }

@@ -44,7 +44,7 @@ func (w *repairWatch) describeObstacle() string {
 	switch obstacle := w.obstacle.Load(); {
 	case obstacle == nil || errors.Is(*obstacle, datadir.ErrMayBeOnlyCopy):
 		return ""
-	case errors.Is(*obstacle, errNoConfirmation):
+	case errors.Is(*obstacle, ErrNoConfirmation):
 		return "its repair waits: " + (*obstacle).Error()
 	default:
 		return "it does not repair itself: " + (*obstacle).Error()
@@ -75,7 +75,7 @@ func (w *repairWatch) stopIfConfirmed(ctx context.Context, cause error) bool {
 	if err != nil {
 		if ctx.Err() == nil {
 			w.obstacle.Store(&err)
-			if errors.Is(err, errNoConfirmation) {
+			if errors.Is(err, ErrNoConfirmation) {
 				w.limitedLogger.Warn("this replica waits for a leader to confirm its repair", "reason", err)
 			} else {
 				w.limitedLogger.Warn("this replica does not repair itself", "reason", err)
@@ -97,7 +97,7 @@ func (w *repairWatch) ask(ctx context.Context, witness *slimcppb.Witness, cause 
 	}
 	if w.leader.checkLeading() == nil {
 		if err := w.findAnotherLeader(ctx); err != nil {
-			return nil, fmt.Errorf("%w: %w", errNoConfirmation, err)
+			return nil, fmt.Errorf("%w: %w", ErrNoConfirmation, err)
 		}
 	}
 	peers := w.options.Peers

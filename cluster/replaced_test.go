@@ -132,6 +132,13 @@ func TestAReplicaThatCannotNoteItsRepairIsInvitedBack(t *testing.T) {
 func TestAnInvitationOutlastsASecondFailure(t *testing.T) {
 	for name, fail := range map[string]func(*testing.T, *ensemble){
 		"a kill before the second question": func(*testing.T, *ensemble) {},
+		"a lost disk after the removal": func(t *testing.T, e *ensemble) {
+			a, old := e.replicas["a"], e.replicas["a"].Members()[2].ReplicaID
+			e.start("c").SetDraining() // It gets no vote.
+			eventually(t, "the old id is barred", func() bool { return a.View().ReplicaRemoved(old) })
+			e.kill("c")
+			delete(e.dirs, "c")
+		},
 		"a kill in the join": func(t *testing.T, e *ensemble) {
 			e.network.isolate("c", true)
 			e.start("c")
@@ -200,6 +207,36 @@ func TestAReplicaWhoseFilesAreDeletedAndReplacedWaitsForALeader(t *testing.T) {
 			t.Errorf("the repair ends with %v", err)
 		}
 		wantUntouched()
+	})
+}
+
+// The copies would form a majority without a change that was acknowledged.
+func TestAMajorityDoesNotStopForOlderCopiesOfItsFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		e.kill("c")
+		images := map[string]string{"a": e.liveImage("a"), "b": e.liveImage("b")}
+		e.waitApplied(propose(t, e.replicas["a"], register(2)).Index)
+		for name, image := range images {
+			e.replaceDir(name, image)
+		}
+		if bubble.PassAndSettle(time.Minute); e.replicas["a"].Err() != nil || e.replicas["b"].Err() != nil {
+			t.Errorf("they stop with %v and %v", e.replicas["a"].Err(), e.replicas["b"].Err())
+		}
+	})
+}
+
+func TestFilesThatAreBackBeforeTheRepairStay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newRepairable(t)
+		e.replaceDir("c", t.TempDir())
+		stopped := e.awaitStop("c")
+		must.Succeed(t, errors.Join(os.Remove(e.dirs["c"]), os.Rename(e.dirs["c"]+".covered", e.dirs["c"])))
+		e.wantNotRepaired(stopped, "its log is back")
+		if id := e.start("c").ReplicaID(); id != stopped.replica.ReplicaID() {
+			t.Errorf("it starts as %s", id)
+		}
+		eventually(t, "three healthy voters", func() bool { return e.replicas["a"].Status(t.Context()).FailureTolerance == 1 })
 	})
 }
 

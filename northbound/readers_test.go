@@ -41,6 +41,10 @@ func TestAllReadersAgree(t *testing.T) {
 		slimcppb.Reason_REASON_REPLICA_DISK_FAILED, slimcppb.Reason_REASON_REPLICA_UNHEALTHY, slimcppb.Reason_REASON_PEER_MISSING,
 		slimcppb.Reason_REASON_CALLER_CERTIFICATE,
 	}
+	// A replica reports these of itself or of its cluster, and every reader passes them on as it does a REPLICA_NOTE.
+	for reason := slimcppb.Reason_REASON_NO_LEADER; reason <= slimcppb.Reason_REASON_REPAIR_BLOCKED; reason++ {
+		covered = append(covered, reason)
+	}
 	for _, s := range northbound.Situations {
 		covered = append(covered, s.Reason)
 		t.Run(strings.TrimSpace(code(s.Reason)+" "+s.Name), func(t *testing.T) {

@@ -28,7 +28,8 @@ func (s Surface) Add(subject string, properties ...string) {
 }
 
 // Keeps fails the test for each subject or property that testdata/promised/VERSION/KIND.txt has
-// and the surface lacks. That file has a line "SUBJECT: PROPERTY ..." for each subject.
+// and the surface lacks. That file has a line "SUBJECT: PROPERTY ..." for each subject. The file given-up.txt
+// beside it lists, in the same form, the properties whose loss the changelog announces with an upgrade step.
 func (s Surface) Keeps(tb testing.TB, kind string) {
 	tb.Helper()
 	for subject := range s {
@@ -47,7 +48,16 @@ func (s Surface) Keeps(tb testing.TB, kind string) {
 		if err != nil {
 			tb.Fatal(err)
 		}
-		for _, line := range s.Lacks(string(promised)) {
+		givenUp, err := os.ReadFile(filepath.Join(filepath.Dir(promise.Path), "given-up.txt"))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			tb.Fatal(err)
+		}
+		offered := ParseSurface(string(givenUp))
+		maps.DeleteFunc(offered, func(subject string, _ []string) bool { _, stays := s[subject]; return !stays })
+		for subject, properties := range s {
+			offered.Add(subject, properties...)
+		}
+		for _, line := range offered.Lacks(string(promised)) {
 			tb.Errorf("BREAK in %s of %s: %s", kind, promise.Version, line)
 		}
 	}

@@ -76,7 +76,7 @@ func (c cut) during(x *trial, watched *machine, step func(context.Context)) (dow
 	// A replica may stop after a failed sync. The longer distance then reaches beyond its next start.
 	failFrom := c.call - 1 - x.random.IntN(pick(x.random, 4, 16))
 	if c.failsSync {
-		watched.harm = judge.Interrupted
+		watched.harm = max(watched.harm, judge.Interrupted)
 	}
 	calls, failed, moment := 0, "", "after the step"
 	o.decide = func(m *machine, call syncs.Call) (decided fate) {

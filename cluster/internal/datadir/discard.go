@@ -24,6 +24,9 @@ func DiscardSetAside(path string, force bool) (deleted []string, err error) {
 	repairs := dir.listRepairs()
 	for _, repair := range repairs {
 		folder := dirPath(dir.path(repair.Folder))
+		if dir.isMountPoint(repair.Folder) {
+			return nil, fmt.Errorf("%w: %s is a mount point: unmount it first", raftlog.ErrOpen, folder)
+		}
 		if err := folder.checkUnused(); err != nil {
 			return nil, err
 		}
@@ -58,6 +61,8 @@ func (f dirPath) whyStillNeeded(folder dirPath) string {
 	switch {
 	case err != nil || identity.ClusterID == "":
 		return "the replica has not joined its cluster again"
+	case !folder.exists(reasonFile):
+		return "no repair has made it"
 	case folder.exists(lockFile): // A repair does not move that file.
 		return "it has been used as a data directory"
 	}

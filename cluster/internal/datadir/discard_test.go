@@ -50,6 +50,9 @@ func TestDiscardKeepsAFolderThatMayBeNeeded(t *testing.T) {
 		"that was used": {"x", true, func(t *testing.T, _ *Dir, folder string) {
 			must.Succeed(t, must.Value(lockDir(folder)).Close())
 		}, ErrStillNeeded},
+		"of an operator": {"x", true, func(t *testing.T, _ *Dir, folder string) {
+			must.Succeed(t, os.Remove(filepath.Join(folder, reasonFile)))
+		}, ErrStillNeeded},
 		"that is in use": {"x", true, func(t *testing.T, _ *Dir, folder string) { filled(t, folder, 0) }, raftlog.ErrOpen},
 		"during a repair": {"x", true, func(t *testing.T, dir *Dir, _ string) {
 			must.Succeed(t, dir.root.writeChecked(repairFile, Repair{}))

@@ -64,3 +64,11 @@ func TestARepairDoesNotBeginOnAVolumeThatTakesNoWrite(t *testing.T) {
 		t.Errorf("the check ends with %v", err)
 	}
 }
+
+func TestDiscardEmptiesNoMountedFolder(t *testing.T) {
+	dir, folder := repaired(t, "x")
+	var err error
+	if withBindMount(t, folder, 0, func() { _, err = DiscardSetAside(dir.root.String(), true) }); err == nil || !dirPath(folder).exists(raftlog.FileName) {
+		t.Errorf("it ends with %v", err)
+	}
+}

@@ -153,8 +153,9 @@ func (d *Dir) CheckMayWrite(path string) error {
 // CheckReplaced returns an error if the replica must stop, so that its next start opens the directory that
 // the path leads to now. That is so if the replica has no state yet, or if the path leads to a replica's files.
 //
-// But a replica goes on while it may have the only copy of a change: if its own log is deleted, or it is
-// fenced for its history. It then stops only if a leader confirms that nothing is lost.
+// But a replica goes on while it may have the only copy of a change: if its own log is deleted, if it is
+// fenced for its history, or if those files would let its cluster go on from an older state. It then stops
+// only if a leader confirms that nothing is lost.
 func (d *Dir) CheckReplaced() error {
 	if d.root.isInMemory() {
 		return nil
@@ -163,10 +164,20 @@ func (d *Dir) CheckReplaced() error {
 	switch {
 	case moved == nil || raftlog.IsOutOfReach(moved):
 		return nil
-	case d.ClusterID() == "", d.root.holdsReplica() && !d.Log.IsDeleted() && !d.remembersOnlyCopy():
+	case d.ClusterID() == "", d.root.holdsReplica() && !d.Log.IsDeleted() && !d.remembersOnlyCopy() && !d.leadsToOlderCopy():
 		return replacedError(d.root.dirPath)
 	}
 	return nil
+}
+
+// leadsToOlderCopy reports whether the files at the path may be of this cluster, and lack changes that this
+// replica knows to be committed.
+func (d *Dir) leadsToOlderCopy() bool {
+	if identity, err := loadIdentity(d.root.dirPath); err == nil && identity.ownOrJoiningClusterID() != d.ClusterID() {
+		return false
+	}
+	committed, _ := readCommitted(d.root.path(committedFile)) // It is 0 after an error.
+	return committed < d.LastCommitted().Index
 }
 
 // replacedError is the error with which a replica stops so that it opens another directory.

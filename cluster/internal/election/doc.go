@@ -20,5 +20,5 @@
 // All of this is a guess, which only decides when an election begins. The election is Raft's, with its
 // terms, its votes and its comparison of logs, so a wrong guess costs one change of leader and never an
 // entry. In every unclear case this package does nothing, and the timeouts apply: if the leader is
-// merely silent, or a voter is down or of an older version.
+// merely silent, or a voter is down.
 package election

@@ -83,6 +83,7 @@ type census struct {
 	answering, withoutLog, good int
 	silent                      []string // the ids of the voters that do not run, as far as is known
 	refusing                    []string // the ids of the members that refuse this replica
+	foreign, empty              []string // the ids of the voters in whose place runs a replica of another cluster, or of none
 
 	own Status
 	led *Status // of the other members that have a leader, the one with the newest term; nil if none has
@@ -102,6 +103,12 @@ func takeCensus(members []Status, ownID string) (c census) {
 		}
 		if member.Voter && member.Contact == Silent {
 			c.silent = append(c.silent, member.ReplicaID)
+		}
+		if member.Voter && member.RunsOtherCluster {
+			c.foreign = append(c.foreign, member.ReplicaID)
+		}
+		if member.Voter && member.RunsEmpty {
+			c.empty = append(c.empty, member.ReplicaID)
 		}
 	}
 	c.voters, c.answering = CountVoters(members, func(m Status) bool { return m.Contact == Answers })
@@ -158,10 +165,19 @@ func advise(c census, self Self, isQuorumLost bool) *Finding {
 			Reason: slimcppb.Reason_REASON_REPLICA_CORRUPT, Cause: lost + "this replica's state must not be used",
 			Remedy: "start the others again, and then replace this replica",
 		}
+	case isQuorumLost && len(c.foreign) > 0:
+		return &Finding{
+			Reason: slimcppb.Reason_REASON_QUORUM_LOST, Cause: lost + "replicas of another cluster run in place of " + strings.Join(c.foreign, ", "),
+			Remedy: "check that each replica, also this one, has its own volume: read slim-cp troubleshoot a-volume-was-mounted-late",
+		}
 	case isQuorumLost:
+		first := "start the others again"
+		if len(c.empty) > 0 {
+			first = "mount the volumes of " + strings.Join(c.empty, ", ") + ", which run without their files, and start any other"
+		}
 		return &Finding{
 			Reason: slimcppb.Reason_REASON_QUORUM_LOST, Cause: "quorum lost: " + tally,
-			Remedy: "start the others again; if they are lost for good, save what this one has with slim-cp snapshot save --stale, " +
+			Remedy: first + "; if they are lost for good, save what this one has with slim-cp snapshot save --stale, " +
 				"stop it, and run slim-cp cluster recover",
 		}
 	case c.answering-c.withoutLog < c.needed():

@@ -30,6 +30,10 @@ type Status struct {
 	Member
 	// Contact says whether the member has answered. If not, all that it would report of itself is empty.
 	Contact Contact
+	// For a Silent member, these tell that a replica of another cluster, or of none, has its address. A
+	// volume may then be missing, or the wrong one be mounted.
+	RunsOtherCluster, RunsEmpty bool
+
 	BootID  string
 	Version string
 	Schema  uint32

@@ -38,9 +38,9 @@ type Dials struct {
 
 	mu          sync.Mutex
 	lastResults map[string]dialResult // by replica id
-	// refusedBy has the members whose last dial has reached a replica that takes this one for
-	// outdated. Every dial counts, also before the first probe, since a refusal forbids a recovery.
-	refusedBy map[string]bool
+	// lastErrors has the error of each member's last dial, or nil. Every dial counts, also before the
+	// first probe, since a refusal forbids a recovery.
+	lastErrors map[string]error
 }
 
 type dialResult struct {
@@ -106,7 +106,7 @@ func (d *Dials) votersToCheck(own string, members []health.Member) map[string]di
 	defer d.mu.Unlock()
 	before, due := d.lastResults, map[string]dialResult{}
 	d.lastResults = map[string]dialResult{}
-	maps.DeleteFunc(d.refusedBy, func(id string, _ bool) bool {
+	maps.DeleteFunc(d.lastErrors, func(id string, _ error) bool {
 		return !slices.ContainsFunc(members, func(m health.Member) bool { return m.ReplicaID == id })
 	})
 	for _, member := range members {
@@ -172,17 +172,17 @@ func (d *Dials) recordResult(id string, err error) {
 	}
 }
 
-// recordRefusal stores whether a dial has ended with a refusal of this replica as outdated.
+// recordRefusal stores how a dial has ended.
 func (d *Dials) recordRefusal(id string, err error) {
 	if errors.Is(err, context.Canceled) || errors.Is(err, peer.ErrClosed) {
 		return // This replica has ended the dial, which says nothing of the other one.
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.refusedBy == nil {
-		d.refusedBy = map[string]bool{}
+	if d.lastErrors == nil {
+		d.lastErrors = map[string]error{}
 	}
-	d.refusedBy[id] = errors.Is(err, peer.ErrRefusedAsOutdated)
+	d.lastErrors[id] = err
 }
 
 // lastErrorSuffix returns ": " and the error of the last dial of a replica, or "" if that dial did not fail.
@@ -199,11 +199,11 @@ func (d *Dials) lastErrorSuffix(id string) string {
 	return ": " + last.failure.Error()
 }
 
-// isRefusedBy reports whether the replica at a member's address has refused this one as outdated.
-func (d *Dials) isRefusedBy(id string) bool {
+// hasEndedWith reports whether the last dial of a member has ended with an error of some kind.
+func (d *Dials) hasEndedWith(id string, kind error) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.refusedBy[id]
+	return errors.Is(d.lastErrors[id], kind)
 }
 
 // LastingRefusal returns why a voter keeps refusing this replica's membership key, or "" if none does.
@@ -258,7 +258,10 @@ func (d *Dials) FailingFor(id string) time.Duration {
 func (d *Dials) Dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
 	requiredIndex := d.Gate.RequiredLastIndex(id) // read it before the dial, in which the replica reports its last index
 	conn, answer, err := d.Trust.Dial(ctx, kind, id)
-	d.recordRefusal(id, err)
+	// A replica of another cluster, or of none, ends a Raft connection without an answer.
+	if kind != slimcppb.ConnectionKind_CONNECTION_KIND_RAFT || err == nil || errors.Is(err, peer.ErrRefusedAsOutdated) {
+		d.recordRefusal(id, err)
+	}
 	if err == nil || d.lastErrorSuffix(id) == "" { // Count only the first failure here, since Raft dials in bursts; ProbeVoters counts the rest.
 		d.recordResult(id, err)
 	}

@@ -58,6 +58,8 @@ func (s *Poller) PollWith(ctx context.Context, members []health.Member, request 
 				statuses[i].RoundTrip = time.Since(asked)
 			} else { // ignore any description: it may be from another replica at that address
 				statuses[i] = health.Unreachable(member, s.failedContact(member), status.Convert(err).Message())
+				statuses[i].RunsOtherCluster = s.Dials.hasEndedWith(member.ReplicaID, peer.ErrWrongCluster)
+				statuses[i].RunsEmpty = s.Dials.hasEndedWith(member.ReplicaID, peer.ErrNoCluster)
 			}
 		})
 	}
@@ -76,7 +78,7 @@ func (s *Poller) PollWith(ctx context.Context, members []health.Member, request 
 
 // failedContact tells whether a member that has not described itself refuses this replica, or is silent.
 func (s *Poller) failedContact(member health.Member) health.Contact {
-	if s.Dials.isRefusedBy(member.ReplicaID) {
+	if s.Dials.hasEndedWith(member.ReplicaID, peer.ErrRefusedAsOutdated) {
 		return health.Refuses
 	}
 	return health.Silent

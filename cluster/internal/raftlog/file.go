@@ -168,7 +168,7 @@ func (f *logFile) checkLocked() error {
 	case IsOutOfReach(err):
 		return f.markGone(fmt.Errorf("%s cannot be reached: %w", f.path, err))
 	case err != nil || !os.SameFile(found, f.opened):
-		return f.markGone(Damaged(fmt.Errorf("%s was deleted or replaced", f.path)))
+		return f.markGone(Damaged(fmt.Errorf("%s %w", f.path, ErrGone)))
 	case found.Size() < f.fileBytes:
 		return f.fail(damagedFileError(f.path, fmt.Sprintf("it was cut from %d to %d bytes", f.fileBytes, found.Size())))
 	default:

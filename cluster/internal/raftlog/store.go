@@ -24,6 +24,8 @@ var (
 	ErrFailed = errors.New("store failed")
 	// ErrOpen: the file cannot be opened.
 	ErrOpen = errors.New("data directory cannot be used")
+	// ErrGone: the path of an open file leads to none, or to another.
+	ErrGone = errors.New("was deleted or replaced")
 )
 
 // FileName is the log's name in a data directory.
@@ -128,6 +130,12 @@ func (s *Store) Gone() error {
 		return nil
 	}
 	return loadError(&s.file.gone)
+}
+
+// IsInPlace reports whether the path leads to the file that was opened. It works after Close too.
+func (s *Store) IsInPlace() bool {
+	found, err := os.Stat(s.file.path)
+	return err == nil && os.SameFile(found, s.file.opened)
 }
 
 // IsDeleted reports whether the open file has no name any more, so that it ends with the process.

@@ -52,7 +52,7 @@ const (
 	Reason_REASON_ROUTE_FAILED            Reason = 22  // a node refused a route
 	Reason_REASON_REMOVAL_PENDING         Reason = 23  // a node may still hold a deleted link or route
 	Reason_REASON_LIMIT_REACHED           Reason = 24  // a limit of the fleet is reached
-	Reason_REASON_REPLICA_NOTE            Reason = 25  // a replica of version 0.10.0 has a warning, which has no reason of its own
+	Reason_REASON_REPLICA_NOTE            Reason = 25  // names fill much of the replicas' memory, or a replica of version 0.10.0 has a warning
 	Reason_REASON_REPLICA_UNREACHABLE     Reason = 26  // a replica does not answer
 	Reason_REASON_REPLICA_CORRUPT         Reason = 27  // the state of a replica must not be used
 	Reason_REASON_REPLICA_STOPPING        Reason = 28  // a replica is shutting down
@@ -3284,7 +3284,7 @@ type SnapshotInfo struct {
 	TimeUnixNanos int64                  `protobuf:"varint,6,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"` // of the last command
 	Records       []*SnapshotRecords     `protobuf:"bytes,7,rep,name=records,proto3" json:"records,omitempty"`
 	Warning       *string                `protobuf:"bytes,8,opt,name=warning,proto3,oneof" json:"warning,omitempty"`   // why a restore of the file needs care
-	Replaced      *ReplacedState         `protobuf:"bytes,9,opt,name=replaced,proto3,oneof" json:"replaced,omitempty"` // only in the answer to a restore, and not from 0.8.0 or earlier
+	Replaced      *ReplacedState         `protobuf:"bytes,9,opt,name=replaced,proto3,oneof" json:"replaced,omitempty"` // only in the answer to a restore
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -77,7 +77,7 @@ func readOnce(file *os.File, p []byte, offset int64) (int, error) {
 func (f *File) alignedBuffer(size int) []byte {
 	if len(f.buffer) < size {
 		memory := make([]byte, size+blockBytes)
-		address := uintptr(unsafe.Pointer(unsafe.SliceData(memory)))
+		address := uintptr(unsafe.Pointer(unsafe.SliceData(memory))) //nolint:gosec // It only finds the alignment.
 		f.buffer = memory[-address%blockBytes:]
 	}
 	return f.buffer[:size]

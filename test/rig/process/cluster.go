@@ -141,7 +141,7 @@ func (r *Replica) Status(tb testing.TB) *slimcppb.ClusterStatusResponse {
 	// The command drops the prefix of enum values; older versions print it.
 	document := strings.NewReplacer(
 		`"role": "REPLICA_ROLE_`, `"role": "REPLICA_ROLE_`, `"role": "`, `"role": "REPLICA_ROLE_`, `"reason": "`, `"reason": "REASON_`,
-		`"contact": "`, `"contact": "CONTACT_`,
+		`"contact": "`, `"contact": "CONTACT_`, `"impact": "`, `"impact": "IMPACT_`, `"kind": "`, `"kind": "SUBJECT_KIND_`,
 	).Replace(r.MustOperate(tb, "cluster", "status", "-o", "json"))
 	if err := protojson.Unmarshal([]byte(document), status); err != nil {
 		tb.Fatal(err)

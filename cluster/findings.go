@@ -68,7 +68,8 @@ func repairFinding(repairs []datadir.Repair) Finding {
 	if slices.ContainsFunc(repairs, func(repair datadir.Repair) bool { return !repair.DiskIsSound }) {
 		remedy = "check its disk, then " + remedy
 	}
-	return Finding{Reason: slimcppb.Reason_REASON_REPLICA_REPAIRED, Cause: cause + "; its old files are in " + strings.Join(folders, ", "), Remedy: remedy}
+	cause += "; its old files are in " + strings.Join(folders, ", ")
+	return Finding{Reason: slimcppb.Reason_REASON_REPLICA_REPAIRED, Cause: cause, Remedy: remedy}
 }
 
 // Alarm describes the last alarm within the hour: a Raft message that no replica of the cluster could

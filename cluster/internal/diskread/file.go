@@ -38,8 +38,10 @@ func Beside(cached *os.File) *File {
 func (f *File) canReadDirectly() bool {
 	cached, cachedErr := f.cached.Stat()
 	direct, directErr := f.direct.Stat()
+	isSameFile := cachedErr == nil && directErr == nil && os.SameFile(cached, direct)
 	_, err := f.readDirectly(make([]byte, 1), 0)
-	return cachedErr == nil && directErr == nil && os.SameFile(cached, direct) && (err == nil || isIOError(err))
+	reachesDisk := err == nil || isIOError(err)
+	return isSameFile && reachesDisk
 }
 
 // ReadAt implements io.ReaderAt. The error is ErrBadBlock if only that part of the disk has failed.

@@ -70,7 +70,8 @@ func isLeaderAlive(members []Status, self Self) bool {
 	case self.LeaderID == self.ReplicaID, own < 0: // A replica that is still joining has not polled itself.
 		return true
 	}
-	return members[own].hasJustHeardLeader() || slices.ContainsFunc(members, func(m Status) bool { return m.ReplicaID == self.LeaderID && m.Leader })
+	saysItLeads := slices.ContainsFunc(members, func(m Status) bool { return m.ReplicaID == self.LeaderID && m.Leader })
+	return members[own].hasJustHeardLeader() || saysItLeads
 }
 
 func (s *Status) hasJustHeardLeader() bool { return s.LastContact >= 0 && s.LastContact <= MaxContact }
@@ -151,13 +152,15 @@ func advise(c census, self Self, isQuorumLost bool) *Finding {
 		}
 	case c.led != nil:
 		return &Finding{
-			Reason: slimcppb.Reason_REASON_REPLICA_CUT_OFF, Cause: fmt.Sprintf("this replica hears no leader, but %s knows that %s leads", c.led.ReplicaID, c.led.LeaderID),
+			Reason: slimcppb.Reason_REASON_REPLICA_CUT_OFF,
+			Cause:  fmt.Sprintf("this replica hears no leader, but %s knows that %s leads", c.led.ReplicaID, c.led.LeaderID),
 			Remedy: "use another replica; if this lasts, check DNS, the firewall and the certificates between this replica and the leader",
 		}
 	case len(c.refusing) > 0 && c.answering < c.needed():
 		return &Finding{
 			Reason: slimcppb.Reason_REASON_REPLICA_OUTDATED,
-			Cause:  fmt.Sprintf("this replica is refused as outdated by %s, as after a start from an old disk image", strings.Join(c.refusing, ", ")),
+			Cause: fmt.Sprintf("this replica is refused as outdated by %s, as after a start from an old disk image",
+				strings.Join(c.refusing, ", ")),
 			Remedy: "use another replica; this one repairs itself once their leader agrees, and if its log says that it does not, replace it",
 		}
 	case isQuorumLost && c.own.Corruption != "":

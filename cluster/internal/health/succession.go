@@ -37,7 +37,8 @@ func (s *Status) WhyCannotLead(last uint64) string {
 func CountDependable(members []Status, goingID string) (voters, dependable int) {
 	others := slices.DeleteFunc(slices.Clone(members), func(m Status) bool { return m.ReplicaID == goingID })
 	takesPart := slices.ContainsFunc(members, func(m Status) bool {
-		return m.ReplicaID == goingID && m.Voter && m.Contact == Answers && m.Corruption == "" && m.DiskProblem == ""
+		canCommit := m.Contact == Answers && m.Corruption == "" && m.DiskProblem == ""
+		return m.ReplicaID == goingID && m.Voter && canCommit
 	})
 	return CountVoters(others, func(m Status) bool { return m.Healthy || m.onlyLogIsDamaged && !takesPart })
 }

@@ -262,7 +262,8 @@ func (d *Dials) Dial(ctx context.Context, kind slimcppb.ConnectionKind, id strin
 	if kind != slimcppb.ConnectionKind_CONNECTION_KIND_RAFT || err == nil || errors.Is(err, peer.ErrRefusedAsOutdated) {
 		d.recordRefusal(id, err)
 	}
-	if err == nil || d.lastErrorSuffix(id) == "" { // Count only the first failure here, since Raft dials in bursts; ProbeVoters counts the rest.
+	// Count only the first failure here, since Raft dials in bursts; ProbeVoters counts the rest.
+	if err == nil || d.lastErrorSuffix(id) == "" {
 		d.recordResult(id, err)
 	}
 	if err != nil {

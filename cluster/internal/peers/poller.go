@@ -95,7 +95,9 @@ func addRecord(status *health.Status, view *fsm.View) {
 	}
 }
 
-func (s *Poller) fetchDescription(ctx context.Context, member health.Member, request *slimcppb.DescribeRequest) (*slimcppb.ReplicaDescription, error) {
+func (s *Poller) fetchDescription(
+	ctx context.Context, member health.Member, request *slimcppb.DescribeRequest,
+) (*slimcppb.ReplicaDescription, error) {
 	if member.ReplicaID == s.Raft.OwnID() {
 		return s.DescribeSelf(), nil
 	}

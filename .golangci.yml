@@ -28,7 +28,7 @@ linters:
     rules:
       # Only the diagnosis and what Apply runs must not see the clock, chance or the environment.
       - linters: [forbidigo]
-        path-except: ^(fsm|spt|northbound/diagnose|internal/config/namerules|internal/text/(shorten|unicode15))/
+        path-except: ^(fsm|spt|northbound/diagnose|internal/config/namerules|internal/text/(shell|shorten|unicode15))/
       - linters: [forbidigo, unparam]
         path: _test\.go$
       # Tests and development tools run programs and write files of their own choice.
@@ -93,6 +93,7 @@ linters:
           allow:
             - github.com/slim-cp/slim-cp/fsm
             - github.com/slim-cp/slim-cp/internal/config/namerules
+            - github.com/slim-cp/slim-cp/internal/text/shell
             - github.com/slim-cp/slim-cp/internal/text/shorten
             - github.com/slim-cp/slim-cp/internal/text/unicode15
             - github.com/slim-cp/slim-cp/proto

@@ -13,6 +13,17 @@ func IsPrint(r rune) bool {
 	return passed%2 == 1
 }
 
+// IsVisible reports whether a character is printable, and none of the fillers and variation selectors that have no shape.
+func IsVisible(r rune) bool {
+	passed, _ := slices.BinarySearch(shapelessBoundaries, r+1)
+	return IsPrint(r) && passed%2 == 0
+}
+
+// shapelessBoundaries has the first character of each range of printable characters without a shape, and the one after its last.
+var shapelessBoundaries = []rune{
+	0x34f, 0x350, 0x115f, 0x1161, 0x17b4, 0x17b6, 0x180b, 0x1810, 0x3164, 0x3165, 0xfe00, 0xfe10, 0xffa0, 0xffa1, 0xe0100, 0xe01f0,
+}
+
 // IsControl is unicode.IsControl, fixed at Unicode 15.
 func IsControl(r rune) bool { return 0 <= r && r < 0x20 || 0x7f <= r && r < 0xa0 }
 

@@ -30,6 +30,15 @@ func TestAnswersAreThoseOfGoWithTheSameTables(t *testing.T) {
 	}
 }
 
+func TestCharactersWithoutAShapeAreNotVisible(t *testing.T) {
+	for r := rune(0); r <= unicode.MaxRune; r++ {
+		want := unicode15.IsPrint(r) && !unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
+		if unicode15.IsVisible(r) != want {
+			t.Fatalf("%U is visible: %v", r, !want)
+		}
+	}
+}
+
 // U+1FAE8 came with Unicode 15.0, and U+1FAE9 with 16.0.
 func TestLaterCharactersStayUnknown(t *testing.T) {
 	if got, want := unicode15.Quote("\U0001fae8\U0001fae9"), "\"\U0001fae8"+`\U0001fae9"`; got != want {

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -21,8 +20,6 @@ var laterGroups = []string{"\x00a", "\x00b"}
 type Tenancy struct {
 	// Apart are two of those groups. It is empty if they have yet to join, or a template decides.
 	Apart []string
-	// Hubs are the groups that are in several segments, or else those that accept links.
-	Hubs []string
 }
 
 // UnguardedByConfig returns the tenants that a fleet configuration would add without a guard, or nil. A new
@@ -57,7 +54,7 @@ func (t *tables) unguardedIn(after *tables) *Tenancy {
 		if template == t.fleet.GetTopology().GetSegmentsTemplate() {
 			return nil
 		}
-		return &Tenancy{Hubs: t.hubsOf(newSeparation(after, t.groupsToCompare(after)))}
+		return &Tenancy{}
 	}
 	groups := t.groupsToCompare(after)
 	next := newSeparation(after, groups)
@@ -72,7 +69,7 @@ func (t *tables) unguardedIn(after *tables) *Tenancy {
 	if slices.ContainsFunc(pair, isLaterGroup) {
 		pair = nil
 	}
-	return &Tenancy{Apart: pair, Hubs: t.hubsOf(next)}
+	return &Tenancy{Apart: pair}
 }
 
 // groupsJoinedIn returns two known groups that segments keep apart now, and that share one in after, or nil.
@@ -109,19 +106,6 @@ func (t *tables) groupsToCompare(after *tables) []string {
 	return slices.DeleteFunc(slices.Compact(groups), func(group string) bool {
 		return group == "" || group == topology.Wildcard || strings.Contains(group, namerules.OwnerPlaceholder)
 	})
-}
-
-// hubsOf returns the groups that a guard would have to trust, as far as that can be told.
-func (t *tables) hubsOf(s separation) (hubs []string) {
-	for _, group := range slices.Sorted(maps.Keys(s.segmentsOf)) {
-		if len(s.segmentsOf[group]) > 1 && !isLaterGroup(group) {
-			hubs = append(hubs, group)
-		}
-	}
-	if len(hubs) == 0 {
-		hubs = t.groupsWhere(func(group *Group) bool { return group.Name != "" && group.Dialable > 0 })
-	}
-	return hubs
 }
 
 // separation says which groups a topology keeps apart.

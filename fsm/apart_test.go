@@ -14,10 +14,10 @@ func TestWhichSegmentsAddTenantsWithoutAGuard(t *testing.T) {
 		before, after segments
 		want          string
 	}{
-		"two tenants":            {nil, tenantSegments(), "&{[a b] [hub]}"},
-		"one more":               {tenantSegments(), append(tenantSegments(), pair("hub", "c")), "&{[b c] [hub]}"},
-		"each that will join":    {nil, segments{linksSegment("of-$group", [2]string{"hub", "$group"})}, "&{[] [hub]}"},
-		"a segment is split":     {segments{linksSegment("all", [2]string{"hub", "a"}, [2]string{"hub", "b"})}, tenantSegments(), "&{[a b] [hub]}"},
+		"two tenants":            {nil, tenantSegments(), "&{[a b]}"},
+		"one more":               {tenantSegments(), append(tenantSegments(), pair("hub", "c")), "&{[b c]}"},
+		"each that will join":    {nil, segments{linksSegment("of-$group", [2]string{"hub", "$group"})}, "&{[]}"},
+		"a segment is split":     {segments{linksSegment("all", [2]string{"hub", "a"}, [2]string{"hub", "b"})}, tenantSegments(), "&{[a b]}"},
 		"unchanged":              {tenantSegments(), tenantSegments(), "<nil>"},
 		"one fewer":              {append(tenantSegments(), pair("hub", "c")), tenantSegments(), "<nil>"},
 		"one segment":            {nil, segments{linksSegment("all", [2]string{"hub", "*"})}, "<nil>"},

@@ -95,10 +95,10 @@ func (f *fleet) findingsWith(words string) diagnose.Findings {
 func TestGuardThatTrustsNobodyNamesTheNearestGroup(t *testing.T) {
 	const words = "no group in guard.trusted has a node"
 	for mode, impact := range map[string]diagnose.Impact{"enforce": diagnose.Unknown, "report": diagnose.None} {
-		for written, meant := range map[string]string{"i h": "i", "I": "i", "the-platform": "h"} {
+		for written, end := range map[string]string{"i h": "nearest group is i", "I": "nearest group is i", "the-platform": `names "the-platform"`} {
 			f := twoHubs(t)
 			guardedBy(mode, written)(f)
-			if got := f.findingsWith(words); len(got) != 1 || got.Impact() != impact || !strings.HasSuffix(got[0].Cause, "the nearest group is "+meant) {
+			if got := f.findingsWith(words); len(got) != 1 || got.Impact() != impact || !strings.HasSuffix(got[0].Cause, end) {
 				t.Errorf("with %q under %s the findings are %q, with the impact %v", written, mode, got.Texts(), got.Impact())
 			}
 		}

@@ -127,7 +127,7 @@ func TestNewTenantsNeedAGuardWhereThereCanBeOne(t *testing.T) {
 	f, template := fleetWithSecret(t), topologyOf(fsm.SharedSecret)
 	operator := f.operator(t)
 	template.Topology.SegmentsTemplate = "[]"
-	f.wantRefusal(t, operator.apply(t, tenants(), true), "groups a and b", "guard: {trusted: [h], mode: enforce}", "names: {rules:")
+	f.wantRefusal(t, operator.apply(t, tenants(), true), "groups a and b", "guard: {trusted: [HUB], mode: enforce}", "names: {rules:")
 	f.wantRefusal(t, operator.apply(t, template, false), "guard: {")
 	f.wantRefusal(t, func() error {
 		return errorOf(operator.PreviewFleetConfig(t.Context(), &slimcppb.PreviewFleetConfigRequest{Config: tenants()}))
@@ -146,6 +146,18 @@ func TestNewTenantsNeedAGuardWhereThereCanBeOne(t *testing.T) {
 	reported.Guard = &slimcppb.Guard{Trusted: []string{"h"}, Report: true}
 	reported.Names = &slimcppb.NameRules{Rules: []*slimcppb.NameRule{{Match: "*/*/*"}}}
 	f.wantRefusal(t, operator.apply(t, reported, false))
+}
+
+func TestASuggestedGuardTrustsNoTenant(t *testing.T) {
+	f := fleetWithSecret(t)
+	// h is the hub, and the tenant a has the suppliers s and u.
+	for _, segments := range [][]*slimcppb.Segment{
+		{pairsSegment("1", "ha"), pairsSegment("2", "hb"), pairsSegment("3", "ha", "hs")},
+		{pairsSegment("1", "ha"), pairsSegment("2", "as")},
+		{pairsSegment("1", "ha", "hs", "as"), pairsSegment("2", "ha", "hu", "au")},
+	} {
+		f.wantRefusal(t, f.operator(t).apply(t, topologyOf(fsm.SharedSecret, segments...), false), "guard: {trusted: [HUB], mode", "no tenant")
+	}
 }
 
 func TestNewTenantsNeedAGuardOnceThereIsASidecar(t *testing.T) {

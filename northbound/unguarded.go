@@ -2,7 +2,6 @@ package northbound
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -10,9 +9,6 @@ import (
 )
 
 // This file refuses segments that keep groups apart without a guard (protocol T4).
-
-// maxSuggestedHubs bounds the groups that a refusal suggests to trust. With more, it cannot tell the hubs.
-const maxSuggestedHubs = 8
 
 // canGuard reports whether a fleet has sidecars, or its sites get them by invitations. Only a sidecar can guard.
 func (s *Service) canGuard(view *fsm.View, fleet *slimcppb.FleetConfig) bool {
@@ -37,21 +33,23 @@ func (s *Service) checkEditIsGuarded(ctx context.Context, view *fsm.View, segmen
 }
 
 // unguardedError returns the refusal of unguarded tenants, with the lines that a file lacks. It returns nil for nil.
+//
+// The refusal leaves it to the operator to name the hubs. No topology shows who owns a group: a tenant between the
+// hub and its supplier looks just like a hub between two tenants, and a trusted tenant is exempt from the guard.
 func unguardedError(tenancy *fsm.Tenancy, fleet *slimcppb.FleetConfig, how string) error {
 	if tenancy == nil {
 		return nil
 	}
-	who, hubs := "groups", "HUB"
+	who := "groups"
 	if tenancy.Apart != nil {
 		who = "groups " + strings.Join(tenancy.Apart, " and ")
 	}
-	if count := len(tenancy.Hubs); count > 0 && count <= maxSuggestedHubs {
-		hubs = strings.Join(tenancy.Hubs, ", ")
-	}
-	lines := fmt.Sprintf("the line `guard: {trusted: [%s], mode: enforce}`", hubs)
+	lines := "the line `guard: {trusted: [HUB], mode: enforce}`"
 	if len(fleet.GetNames().GetRules()) == 0 {
 		lines += " and the line `names: {rules: [{match: \"$group/*/*\", announce: [$group]}]}`"
 	}
 	return errorWithText(errState, "segments would keep %s apart, but without a guard either can take the names and messages of the other: "+
-		"%s %s. To see first what they would refuse, write mode: report under both guard and names; the risk stays until you enforce them. See docs/tenants.md", who, how, lines)
+		"%s %s. In place of HUB, list the hubs that you run yourself, and no tenant: the guard does not check a trusted group. "+
+		"To see first what the lines would refuse, write mode: report under both guard and names; the risk stays until you enforce them. "+
+		"See docs/tenants.md", who, how, lines)
 }

@@ -134,9 +134,12 @@ func (c *checker) checkNoTrustedNode(trusted []string) *Finding {
 	if len(connected) == 0 {
 		return nil
 	}
-	written, meant := c.guessMisspeltTrustedGroup(atMost(trusted, maxListed), connected)
-	f := groupFinding(slimcppb.Reason_REASON_LINK_UNGUARDED, meant,
-		"no group in guard.trusted has a node, so nothing is guarded: it names %.100q, and the nearest group is %s", written, meant)
+	written, meant := guessMisspeltTrustedGroup(atMost(trusted, maxListed), connected)
+	f := newFinding(slimcppb.Reason_REASON_LINK_UNGUARDED, Subject{},
+		"no group in guard.trusted has a node, so nothing is guarded: it names %.100q", written)
+	if meant != "" {
+		f = groupFinding(f.Reason, meant, "%s, and the nearest group is %s", f.Cause, meant)
+	}
 	if !c.isGuardEnforced() {
 		f.Impact = None
 	}
@@ -144,9 +147,9 @@ func (c *checker) checkNoTrustedNode(trusted []string) *Finding {
 }
 
 // guessMisspeltTrustedGroup returns an entry of guard.trusted, and the group that it probably means. An entry
-// may contain several names, if a comma is missing. If no group is spelt similarly, a hub is the best
-// guess.
-func (c *checker) guessMisspeltTrustedGroup(trusted, groups []string) (written, meant string) {
+// may contain several names, if a comma is missing. If no group is spelt similarly, meant is empty, since
+// any other guess could be a tenant.
+func guessMisspeltTrustedGroup(trusted, groups []string) (written, meant string) {
 	for _, name := range trusted {
 		for word := range strings.FieldsFuncSeq(name, func(r rune) bool { return strings.ContainsRune(" ,;", r) }) {
 			if match := nearest.Match(word, slices.Values(groups)); match != "" {
@@ -154,7 +157,7 @@ func (c *checker) guessMisspeltTrustedGroup(trusted, groups []string) (written, 
 			}
 		}
 	}
-	return trusted[0], groups[max(slices.IndexFunc(groups, c.hasExternalEndpoint), 0)]
+	return trusted[0], ""
 }
 
 // checkUntrustedHubs warns of each tenant that several other tenants dial, since it may be a hub that
@@ -176,7 +179,7 @@ func (c *checker) checkUntrustedHubs(trusted []string) (all Findings) {
 		} else if dialled[group] < 2 {
 			continue
 		}
-		all.add(f.withImpact(None).withRemedy("if it is a hub, add it to guard.trusted"))
+		all.add(f.withImpact(None).withRemedy("if it is a hub that you run yourself, add it to guard.trusted; never add a tenant"))
 	}
 	return all
 }

@@ -94,7 +94,7 @@ func TestAShortIntervalDoesNotWaitForTheStartDelay(t *testing.T) {
 // A snapshot can be large, so the schedule does not read its own file to learn whose it is.
 func TestTheClusterOfAWrittenFileIsKnown(t *testing.T) {
 	s := NewSchedule(snapshottest.NewBusyReplica("c"), config.Snapshots{Path: t.TempDir(), Retain: 3}, hclog.NewNullLogger())
-	path, err := s.writeSnapshotFile(t.Context())
+	path, err := s.writeSnapshotFile(t.Context(), false)
 	if got := s.clusterIDByFile[filepath.Base(path)]; err != nil || got != "c" {
 		t.Errorf("the cluster of %s is %q: %v", path, got, err)
 	}
@@ -125,7 +125,8 @@ func TestStatusHasTheAgeOfTheLastSnapshotAndSaysThatTheNextHasFailed(t *testing.
 		if err := os.Remove(dir); err != nil {
 			t.Fatal(err)
 		}
-		after(time.Hour, &slimcppb.SnapshotSchedule{AgeMs: minutes(10)})
+		const untilRetry = 10 * time.Second
+		after(untilRetry+time.Minute, &slimcppb.SnapshotSchedule{AgeMs: minutes(1)})
 	})
 }
 
@@ -137,11 +138,11 @@ func TestADirectoryThatHangsFailsTheScheduleUntilItReturns(t *testing.T) {
 		defer cancel()
 		release := snapshottest.Hang(s)
 		go s.Run(ctx, nil)
-		if <-time.After(2*maxDirectoryWait + startDelay + time.Second); !s.Status().GetFailing() || s.failures.Load() != 1 {
+		if <-time.After(2*maxDirectoryWait + startDelay + time.Second); !s.Status().GetFailing() || s.failures.Load() == 0 {
 			t.Errorf("after a start with a directory that hangs: %v, %d failures", s.Status(), s.failures.Load())
 		}
 		release()
-		if <-time.After(time.Hour); s.Status().GetFailing() || s.Status().AgeMs == nil {
+		if <-time.After(lastSaveRetryDelay); s.Status().GetFailing() || s.Status().AgeMs == nil {
 			t.Errorf("after the directory has returned: %v", s.Status())
 		}
 	})

@@ -31,6 +31,10 @@ const (
 	// startDelay is the minimum wait before the first snapshot, which gives a replica that has just
 	// started the time to find its leader.
 	startDelay = time.Minute
+	// lastSaveRetryDelay is the longest pause before a failed save is repeated. The first is firstRetryDelay.
+	lastSaveRetryDelay = time.Minute
+	// minExtraFiles is how many extra files are kept at any retention: that of a mistake, and the one before it.
+	minExtraFiles = 2
 )
 
 // Schedule periodically saves the state to files. It runs on every replica, since the machine with the
@@ -53,9 +57,6 @@ type Schedule struct {
 	lastSaved struct {
 		file        string
 		contentHash [sha256.Size]byte
-		// isExtra is true for a file of operators' changes between two intervals. It does not count for the
-		// retention, and the next file replaces it.
-		isExtra bool
 	}
 }
 
@@ -76,7 +77,7 @@ func NewSchedule(replica Source, settings config.Snapshots, logger hclog.Logger)
 }
 
 // Run saves snapshots until the context ends: at the configured interval, soon after operators' changes,
-// and for each value from due.
+// and for each value from due. It repeats a failed save until one succeeds.
 func (s *Schedule) Run(ctx context.Context, due <-chan struct{}) {
 	if s.settings.Interval <= 0 {
 		return
@@ -94,24 +95,30 @@ func (s *Schedule) Run(ctx context.Context, due <-chan struct{}) {
 	newest := cmp.Or(s.upToDateAt.Load(), &time.Time{})
 	next := time.NewTimer(min(max(newest.Add(interval).Sub(s.now()), startDelay), interval))
 	isWatching := !newest.IsZero() // Otherwise the first snapshot is due soon in any case.
+	var retry <-chan time.Time     // nil unless the last save has failed
+	retryDelay, retryIsExtra := firstRetryDelay, false
 	for ticks := time.Tick(checkInterval); ; {
-		isExtra := false
+		isExtra := false // An extra file is one for operators' changes, between two intervals.
 		select {
 		case <-next.C:
 		case <-due:
+		case <-retry:
+			isExtra = retryIsExtra
 		case <-ticks:
-			if isExtra = isWatching && changes.isDue(s.view()); !isExtra {
+			if isExtra = isWatching && changes.isDue(s.view()) && retry == nil; !isExtra {
 				continue
 			}
 		case <-ctx.Done():
 			return
 		}
-		if view := s.view(); view.ClusterID() != "" { // There is nothing to save before the replica is a member.
-			if err := s.attempt(ctx, isExtra); errors.Is(err, cluster.ErrNoLeader) {
-				changes = settingsWatch{saved: changes.saved} // It is due again after a pause.
-			} else {
-				changes.markSaved(view.SettingsHash())
-			}
+		switch view := s.view(); {
+		case view.ClusterID() == "": // There is nothing to save before the replica is a member.
+		case s.attempt(ctx, isExtra) == nil:
+			changes.markSaved(view.SettingsHash())
+			retry, retryDelay = nil, firstRetryDelay
+		default:
+			retry, retryIsExtra = time.After(retryDelay), isExtra
+			retryDelay = min(2*retryDelay, lastSaveRetryDelay)
 		}
 		if !isExtra {
 			next.Reset(interval)
@@ -196,50 +203,46 @@ func (s *Schedule) saveIfChanged(ctx context.Context, isExtra bool) error {
 		return err
 	}
 	content := s.view().Snapshot().ContentHash() // hash before saving, so that the hash is never of a newer state than the file
-	if content == s.lastSaved.contentHash && slices.Contains(files, s.lastSaved.file) {
-		s.lastSaved.isExtra = s.lastSaved.isExtra && isExtra
-		return s.pruneOldFiles(s.lastSaved.file)
-	}
-	path, err := s.writeSnapshotFile(ctx)
-	if err != nil {
-		return err
-	}
-	before := s.lastSaved
-	s.lastSaved.file, s.lastSaved.contentHash, s.lastSaved.isExtra = filepath.Base(path), content, isExtra
-	if before.isExtra && before.file != s.lastSaved.file && slices.Contains(files, before.file) {
-		if err := s.remove(before.file); err != nil {
+	isSaved := content == s.lastSaved.contentHash && slices.Contains(files, s.lastSaved.file)
+	// An extra file does not stand in for that of the interval, since later changes push it out.
+	if !isSaved || !isExtra && snapshotname.IsExtra(s.lastSaved.file) {
+		path, err := s.writeSnapshotFile(ctx, isExtra)
+		if err != nil {
 			return err
 		}
+		s.lastSaved.file, s.lastSaved.contentHash = filepath.Base(path), content
+		s.logger.Info("saved a snapshot", "file", path)
 	}
-	if err := s.pruneOldFiles(filepath.Base(path)); err != nil {
-		return err
-	}
-	s.logger.Info("saved a snapshot", "file", path)
-	return nil
+	return s.pruneOldFiles(s.lastSaved.file)
 }
 
-// pruneOldFiles removes the oldest files beyond the retention, but never the file that was just written.
+// pruneOldFiles removes the files beyond the retention, but never the file that was just written. The
+// files of the intervals and the extra files each have the whole retention, so that a day of many changes
+// pushes no earlier day out. An extra file also goes when it is older than all retained intervals.
 func (s *Schedule) pruneOldFiles(written string) error {
 	files, err := s.listFiles()
 	if err != nil {
 		return err
 	}
-	excess := len(files) - s.settings.Retain
-	if s.lastSaved.isExtra {
-		excess--
-	}
-	files = slices.DeleteFunc(files, func(name string) bool { return name == written })
-	for _, old := range files[:min(max(0, excess), len(files))] {
-		if err := s.remove(old); err != nil {
+	files = append(slices.DeleteFunc(files, func(name string) bool { return name == written }), written)
+	intervals, extras := 0, 0 // counts of the newer files
+	for _, name := range slices.Backward(files) {
+		isKept := intervals < s.settings.Retain
+		if snapshotname.IsExtra(name) {
+			isKept = isKept && extras < max(s.settings.Retain, minExtraFiles)
+			extras++
+		} else {
+			intervals++
+		}
+		if isKept {
+			continue
+		}
+		delete(s.clusterIDByFile, name)
+		if err := os.Remove(filepath.Join(s.settings.Path, name)); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func (s *Schedule) remove(file string) error {
-	delete(s.clusterIDByFile, file)
-	return os.Remove(filepath.Join(s.settings.Path, file))
 }
 
 // removeLeftovers removes the temporary files of a process that was killed. It ignores errors, since
@@ -252,7 +255,7 @@ func (s *Schedule) removeLeftovers() {
 
 // writeSnapshotFile saves the state in a file whose name has the time, the generation and the index,
 // and returns its path.
-func (s *Schedule) writeSnapshotFile(ctx context.Context) (string, error) {
+func (s *Schedule) writeSnapshotFile(ctx context.Context, isExtra bool) (string, error) {
 	temporary := filepath.Join(s.settings.Path, "scheduled")
 	s.removeLeftovers()
 	info, err := snapshotfile.Write(temporary, func(w io.Writer) error {
@@ -263,6 +266,9 @@ func (s *Schedule) writeSnapshotFile(ctx context.Context) (string, error) {
 		return "", err
 	}
 	path := filepath.Join(s.settings.Path, snapshotname.Scheduled.Format(s.now(), info.Generation, info.Index))
+	if isExtra {
+		path = snapshotname.AsExtra(path)
+	}
 	s.clusterIDByFile[filepath.Base(path)] = info.ClusterID
 	return path, os.Rename(temporary, path)
 }

@@ -18,18 +18,29 @@ const (
 	Replaced Prefix = "before-restore-"
 )
 
-const timeLayout = "20060102T150405Z"
+const (
+	timeLayout = "20060102T150405Z"
+	suffix     = ".snapshot"
+	// extraSuffix ends the name of a file that was saved for operators' changes, between two intervals.
+	extraSuffix = "-change" + suffix
+)
 
 // afterPrefix matches the rest of a name, and captures the time, the generation and the index.
-var afterPrefix = regexp.MustCompile(`^([0-9]{8}T[0-9]{6}Z)-([0-9]{6,20})-([0-9]{12,20})\.snapshot$`)
+var afterPrefix = regexp.MustCompile(`^([0-9]{8}T[0-9]{6}Z)-([0-9]{6,20})-([0-9]{12,20})(?:-change)?\.snapshot$`)
 
 // Format returns the name of a file. The numbers are padded to a fixed width, so that names with the
 // same time sort by generation and index.
 func (p Prefix) Format(savedAt time.Time, generation, index uint64) string {
-	return fmt.Sprintf("%s%s-%06d-%012d.snapshot", p, savedAt.UTC().Format(timeLayout), generation, index)
+	return fmt.Sprintf("%s%s-%06d-%012d%s", p, savedAt.UTC().Format(timeLayout), generation, index, suffix)
 }
 
-// Matches reports whether a name has the form that Format gives.
+// AsExtra turns a name that Format gives into that of an extra file, which operators' changes have caused.
+func AsExtra(name string) string { return strings.TrimSuffix(name, suffix) + extraSuffix }
+
+// IsExtra reports whether a name is one that AsExtra gives.
+func IsExtra(name string) bool { return strings.HasSuffix(name, extraSuffix) }
+
+// Matches reports whether a name has the form that Format or AsExtra gives.
 func (p Prefix) Matches(name string) bool { return p.split(name) != fields{} }
 
 // Time returns the time in a name. It returns the zero time if the name does not match, or if its digits

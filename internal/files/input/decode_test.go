@@ -1,6 +1,7 @@
 package input_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -57,6 +58,25 @@ func TestDecodeRefusesWithTheKeyAndWithoutTheValue(t *testing.T) {
 		failures, _ := input.Format{}.Decode(t.Context(), []byte(file), new(sample))
 		if len(failures) != 1 || failures[0].Error() != "line 1: "+want {
 			t.Errorf("%.40s: %v", file, failures)
+		}
+	}
+}
+
+func TestAnInvisibleCharacterInAKeyIsAnError(t *testing.T) {
+	lenient := input.Format{IgnoreUnknown: true}
+	for _, r := range "\ufeff\u200b\u00a0\u00ad\u2060\u202e\u3000\u3164\ufe0f\u034f\u2800\U000e0020" {
+		for _, line := range []string{"%ctext: a", "te%cxt: a", `"text%c": a`, "inner: {%ctext: a}", "any: [{a%c: b}]"} {
+			file := "flag: true\n" + fmt.Sprintf(line, r)
+			failures, _ := lenient.Decode(t.Context(), []byte(file), new(sample))
+			want := fmt.Sprintf("line 2: a key has the invisible character %U", r)
+			if len(failures) != 1 || !strings.HasPrefix(failures[0].Error(), want) {
+				t.Errorf("%+q: %v", file, failures)
+			}
+		}
+	}
+	for _, file := range []string{"\ufefftext: a", "text: a\u200b", "list: [a\u200b, b]", "# \u200b\ntext: a", `any: {"a\u200cb": c}`, "any: {münchen: a}"} {
+		if failures, _ := lenient.Decode(t.Context(), []byte(file), new(sample)); failures != nil {
+			t.Errorf("%+q: %v", file, failures)
 		}
 	}
 }

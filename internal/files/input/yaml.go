@@ -41,7 +41,45 @@ func ParseYAML(content []byte, kind Kind) (*yaml.Node, error) {
 	if _, ours := errors.AsType[Problem](err); err != nil && !ours {
 		return nil, syntaxError(err)
 	}
-	return root, err
+	if root == nil {
+		return nil, err
+	}
+	if err := checkKeys(root, invisibleRunes(text)); err != nil {
+		return nil, err
+	}
+	return root, nil
+}
+
+// invisibleRunes returns the invisible characters that a text has.
+func invisibleRunes(text string) map[rune]bool {
+	found := map[rune]bool{}
+	for _, r := range text {
+		if isInvisible(r) {
+			found[r] = true
+		}
+	}
+	return found
+}
+
+// checkKeys returns a Problem for the first key with one of the invisible characters of its file. Such
+// a key looks like a known one, but would be ignored with all that is below it. A character that the
+// file has only as an escape, as in "\u200c", is visible there, so a name that needs it can be written.
+func checkKeys(node *yaml.Node, invisible map[rune]bool) error {
+	for i, child := range node.Content {
+		isKey := node.Kind == yaml.MappingNode && i%2 == 0
+		if at := strings.IndexFunc(child.Value, func(r rune) bool { return invisible[r] }); isKey && at >= 0 {
+			r, _ := utf8.DecodeRuneInString(child.Value[at:])
+			remedy := "type the line again, or write the character as an escape in double quotes if it is meant"
+			if string(r) == BOM {
+				remedy = "it is a byte order mark, as between joined files: save each of them without one"
+			}
+			return Problem{Line: child.Line, Text: fmt.Sprintf("a key has the invisible character %U: %s", r, remedy)}
+		}
+		if err := checkKeys(child, invisible); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // SingleDocument returns the root of the only document in a YAML stream, or nil if there is none. Empty

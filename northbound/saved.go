@@ -2,8 +2,11 @@ package northbound
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"slices"
 	"strings"
@@ -128,15 +131,17 @@ type restoreStream = grpc.ClientStreamingServer[slimcppb.RestoreSnapshotRequest,
 // maxSourceBytes keeps the source of a restore short enough that the audit log does not cut off its end.
 const maxSourceBytes = 240
 
-// observedRestore is a restoreStream that remembers its options, for the audit log.
+// observedRestore is a restoreStream that remembers its options and the digest of its file, for the audit log.
 type observedRestore struct {
 	restoreStream
 	options atomic.Pointer[slimcppb.RestoreOptions]
+	digest  hash.Hash // may be read only after a restore has succeeded: otherwise a Recv may still run
 }
 
 func (o *observedRestore) Recv() (*slimcppb.RestoreSnapshotRequest, error) {
 	part, err := o.restoreStream.Recv()
 	o.options.CompareAndSwap(nil, part.GetOptions())
+	o.digest.Write(part.GetData())
 	return part, err
 }
 
@@ -151,7 +156,7 @@ func (s *Service) RestoreSnapshot(call restoreStream) error {
 	if err := s.requireCluster(); err != nil {
 		return err
 	}
-	ctx, stream := call.Context(), &observedRestore{restoreStream: call}
+	ctx, stream := call.Context(), &observedRestore{restoreStream: call, digest: sha256.New()}
 	conn, err := s.leaderConn(ctx, true)
 	var response *slimcppb.RestoreSnapshotResponse
 	switch {
@@ -163,12 +168,23 @@ func (s *Service) RestoreSnapshot(call restoreStream) error {
 		response, err = s.forwardRestore(conn, stream)
 	}
 	if !isCallFromReplica(ctx) {
-		s.logAndStoreAudit(ctx, "restore snapshot", stream.subject(), err)
+		s.auditRestore(ctx, stream, err)
 	}
 	if err != nil {
 		return err
 	}
 	return stream.SendAndClose(response)
+}
+
+// auditRestore logs a restore. It adds a successful one to the audit list before the caller gets its answer,
+// since a "snapshot save" that follows at once learns from the list which file it may replace.
+func (s *Service) auditRestore(ctx context.Context, stream *observedRestore, err error) {
+	if err != nil {
+		s.logAuditOfCall(ctx, fsm.RestoreAction, stream.subject(), err)
+		return
+	}
+	subject := append(stream.subject(), fsm.RestoredDigestKey, hex.EncodeToString(stream.digest.Sum(nil)))
+	s.storeInAuditList(s.logAuditOfCall(ctx, fsm.RestoreAction, subject, nil))
 }
 
 func (s *Service) restoreLocally(stream restoreStream) (*slimcppb.RestoreSnapshotResponse, error) {

@@ -12,33 +12,16 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/files/durable"
+	"github.com/slim-cp/slim-cp/internal/files/private"
 )
 
 // Write stores the snapshot that write produces at path, and returns its description. Afterwards the
 // file is complete, verified and durable, or else unchanged. The snapshot is written under an
 // unguessable name in the same directory, and renamed at the end, which replaces a symbolic link
 // instead of following it. If path is not a regular file, such as a pipe, or is a process's open file,
-// such as /proc/self/fd/3, Write writes to it directly.
+// such as /proc/self/fd/3, Write writes to it directly, and makes such an open file private first.
 func Write(path string, write func(io.Writer) error) (fsm.SnapshotInfo, error) {
 	return writeIf(path, write, func(fsm.SnapshotInfo) error { return nil })
-}
-
-// Update is like Write, but does not replace a snapshot of another cluster, which may be all that is left
-// of that cluster. The error then wraps fsm.ErrOtherCluster.
-func Update(path string, write func(io.Writer) error) (fsm.SnapshotInfo, error) {
-	return writeIf(path, write, func(next fsm.SnapshotInfo) error {
-		file, err := os.Open(path) //nolint:gosec // The user names the file.
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		defer file.Close()
-		if there := fsm.SnapshotClusterID(file); there != "" && there != next.ClusterID {
-			return fmt.Errorf("%s: %w: it is of %q, this cluster is %q", path, fsm.ErrOtherCluster, there, next.ClusterID)
-		}
-		return nil
-	})
 }
 
 // writeIf implements Write. It replaces a regular file only if mayReplace accepts the new snapshot.
@@ -75,6 +58,9 @@ func writeInPlace(path string, write func(io.Writer) error) (fsm.SnapshotInfo, e
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0) // append, since the open file may already have content
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
+	}
+	if err := private.Restrict(file); err != nil {
+		return fsm.SnapshotInfo{}, errors.Join(err, file.Close())
 	}
 	info, err := WriteTo(file, write)
 	return info, errors.Join(err, file.Close())

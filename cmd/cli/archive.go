@@ -29,6 +29,9 @@ func archiveCommand() *cobra.Command {
 			if output.IsTerminal(command.OutOrStdout()) {
 				return exit.UsageErrorf("snapshots are binary and hold secrets, so they are not written to a terminal: redirect the output")
 			}
+			if err := output.PrepareForSecret(command); err != nil {
+				return err
+			}
 			return archiveSnapshots(command.OutOrStdout(), args[0])
 		},
 	}

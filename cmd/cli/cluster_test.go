@@ -288,7 +288,7 @@ func TestSnapshotCommands(t *testing.T) {
 }
 
 // A pipe gets the state, and stays a pipe; "-" is standard output; a link that somebody
-// else made is replaced, and what it leads to stays as it is.
+// else made is replaced with --force, and what it leads to stays as it is.
 func TestSnapshotGoesWhereItIsAskedTo(t *testing.T) {
 	home := isolate(t)
 	server := &stub{snapshot: savedState(t)}
@@ -319,7 +319,8 @@ func TestSnapshotGoesWhereItIsAskedTo(t *testing.T) {
 	if err := errors.Join(os.WriteFile(victim, []byte("mine"), 0o600), os.Symlink(victim, link)); err != nil {
 		t.Fatal(err)
 	}
-	got = run(t, Options{}, "snapshot", "save", link, "--server", address)
+	runLine(t, address, "snapshot save "+link, exit.Failed)
+	got = run(t, Options{}, "snapshot", "save", link, "--force", "--server", address)
 	content, err := os.ReadFile(victim)
 	if got.Code != exit.Done || err != nil || string(content) != "mine" {
 		t.Errorf("over a link: exit code %d, it leads to %q, %v: %s", got.Code, content, err, got.Stderr)

@@ -45,6 +45,9 @@ func consoleCommand(c *client.Client) *cobra.Command {
 }
 
 func serveConsole(c *client.Client, command *cobra.Command, options consoleOptions) error {
+	if err := output.PrepareForSecret(command); err != nil {
+		return err
+	}
 	replicas := consoleproxy.NewReplicas(func() ([]dial.Endpoint, error) { return adminEndpoints(c, command, options.adminAddresses) })
 	ctx, cancel := c.FileReadContext(command)
 	defer cancel()

@@ -37,6 +37,7 @@ func inviteCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 		Use:   "invite NAME",
 		Short: "Print a line with which one site can join as this group",
 		Long: "Print a line with which one site can join as this group, by \"slim-cp group join\". Whoever has the line can do that, so pass it on as you would a password. " +
+			"A file to which the output is redirected is made private. " +
 			"With a context of \"config generate\" it needs no flag: the addresses and the CA are in the operator's folder. " +
 			"It needs registration by shared secrets, and a southbound listener with TLS and without client_ca, auth or SPIRE.",
 		Args: cmdline.NamedArgs("NAME"), ValidArgsFunction: completeArgs(groupNames(c)),
@@ -107,6 +108,9 @@ func invite(
 	text, err := site.Encode(line)
 	if err != nil || len(text) > maxInvitationBytes {
 		return cmp.Or(err, errors.New("--ca-file has too many certificates for an invitation: give only the CA of the southbound port"))
+	}
+	if err := output.PrepareForSecret(command); err != nil {
+		return err
 	}
 	hash := sha256.Sum256(line.GetCode())
 	request.CodeHash = hash[:]

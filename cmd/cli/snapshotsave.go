@@ -38,15 +38,17 @@ func snapshotSaveCommand(c *client.Client, printer *output.Printer) *cobra.Comma
 		Short: "Save the state of the cluster to a file",
 		Long: "Save the state of the cluster to a file, with every change that was acknowledged before. " +
 			"The file is written under a temporary name, checked and renamed, so it is complete or missing. " +
-			"It replaces an older snapshot of this cluster, and that of another cluster only with --force. " +
+			"Without --force it replaces only an empty file, a snapshot of this cluster, or the one that this cluster has restored last, " +
+			"and a redacted snapshot replaces no full one. " +
 			"FILE may be a pipe, or \"-\" for standard output: that is checked too, so test the exit code. " +
+			"A file to which the output is redirected is made private. " +
 			"With --stale it saves the replica's own copy, which may be old. That needs no leader, so it can save the state " +
 			"of the last replica. " + longWaitHelp,
 		Args: cmdline.NamedArgs("FILE"),
 		RunE: func(command *cobra.Command, args []string) error { return s.run(command, args[0]) },
 	}
 	save.Flags().BoolVar(&s.stale, "stale", false, "save the replica's own copy, which may be old and needs no leader")
-	save.Flags().BoolVar(&s.force, "force", false, "also replace the snapshot of another cluster")
+	save.Flags().BoolVar(&s.force, "force", false, "replace the file, whatever it holds")
 	save.Flags().BoolVar(&s.redact, "redact", false, "leave out the secrets of groups; a restore of the file keeps those that the cluster has")
 	return save
 }
@@ -59,6 +61,11 @@ func (s *snapshotSave) run(command *cobra.Command, path string) error {
 	toOutput := isStandardOutput(path, command.OutOrStdout())
 	if toOutput && output.IsTerminal(command.OutOrStdout()) {
 		return exit.UsageErrorf("a snapshot is binary and holds secrets, so it is not written to a terminal: name a file, or redirect the output")
+	}
+	if toOutput {
+		if err := output.PrepareForSecret(command); err != nil {
+			return err
+		}
 	}
 	err := s.client.Connect(command, defaultLongWait, "save snapshot", func(ctx context.Context, api client.API) error {
 		ctx, cancel := context.WithCancel(ctx)
@@ -78,10 +85,12 @@ func (s *snapshotSave) run(command *cobra.Command, path string) error {
 			info, err = snapshotfile.WriteTo(command.OutOrStdout(), receive)
 		case s.force:
 			info, err = snapshotfile.Write(path, receive)
+		case s.redact:
+			info, err = snapshotfile.UpdateRedacted(path, receive)
 		default:
 			info, err = snapshotfile.Update(path, receive)
 		}
-		if errors.Is(err, fsm.ErrOtherCluster) {
+		if errors.Is(err, snapshotfile.ErrWouldBeLost) {
 			return fmt.Errorf("%w; name another file, or replace this one with --force", err)
 		}
 		return err

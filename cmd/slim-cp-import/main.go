@@ -28,6 +28,8 @@ import (
 
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
+
+	"github.com/slim-cp/slim-cp/internal/files/private"
 )
 
 const (
@@ -45,7 +47,11 @@ func main() {
 	}
 	time.AfterFunc(maxRunTime, func() { os.Exit(1) })
 	out := bufio.NewWriter(os.Stdout)
-	if err := errors.Join(run(context.Background(), out), out.Flush()); err != nil {
+	err := private.Restrict(os.Stdout)
+	if err == nil {
+		err = errors.Join(run(context.Background(), out), out.Flush())
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}

@@ -58,7 +58,10 @@ func TestSnapshotSaveAndRestore(t *testing.T) {
 	fails(t, others[0], 1, []string{"damaged"}, "snapshot", "inspect", damaged)
 	other := process.FormCluster(t, binaries, 1, "")
 	fails(t, other[0], 1, []string{"another cluster"}, "snapshot", "restore", file)
+	fails(t, other[0], 1, []string{"another cluster"}, "snapshot", "save", file)
 	other[0].MustOperate(t, "snapshot", "restore", file, "--force")
+	fails(t, other[0], 1, []string{"full snapshot"}, "snapshot", "save", file, "--redact")
+	other[0].MustOperate(t, "snapshot", "save", file)
 }
 
 // The state is saved on a schedule, when it has changed, and old files go.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/internal/files/private"
 )
 
 // Print writes a result in the format of --output: as text, as a document of maps, lists and scalars,
@@ -35,6 +37,15 @@ func Write(command *cobra.Command, text string, document any, names []string) er
 	}
 	if _, err := command.OutOrStdout().Write(output.Bytes()); err != nil {
 		return fmt.Errorf("write output: %w", err)
+	}
+	return nil
+}
+
+// PrepareForSecret makes the command's output private if that is a regular file, which a shell creates
+// readable by all. A command that prints a secret calls it first, before it changes anything.
+func PrepareForSecret(command *cobra.Command) error {
+	if file := FileOf(command.OutOrStdout()); file != nil {
+		return private.Restrict(file)
 	}
 	return nil
 }

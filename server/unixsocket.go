@@ -35,6 +35,9 @@ func (s *Server) listenLocal(service *northbound.Service) []*grpcServer {
 		return nil
 	}
 	port, err := filecall.Get(path, filecall.Timeout, func() (net.Listener, error) {
+		if err := s.settings.CheckLocalSocket(); err != nil {
+			return nil, err
+		}
 		if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 			return nil, err
 		}

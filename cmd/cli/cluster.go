@@ -78,6 +78,7 @@ func joinClusterCommand(c *client.Client, printer *output.Printer) *cobra.Comman
 func joinCluster(c *client.Client, printer *output.Printer, command *cobra.Command, address string) error {
 	var last *slimcppb.JoinProgress
 	reached := &client.Progress{}
+	c.ExpectChange()
 	err := c.Connect(command, defaultLongWait, "join "+address, func(ctx context.Context, api client.API) error {
 		stream, err := api.Join(ctx, &slimcppb.JoinClusterRequest{Address: address})
 		if err != nil {

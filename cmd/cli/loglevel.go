@@ -38,6 +38,7 @@ func logLevelCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 				if err := checkLevel(request.Level); err != nil {
 					return err
 				}
+				c.ExpectChange()
 			}
 			answer, err := c.Fetch(command, "log level", request, client.API.LogLevel)
 			if err != nil {

@@ -42,7 +42,8 @@ func newDev() *cobra.Command {
 			"so every user of the machine can administer the cluster.\n\n" +
 			"Your other commands ask this cluster if no server or context is set, this machine has no replica's socket, and " +
 			client.DefaultServer + " refuses; " +
-			"a change says so on standard error. Of several dev clusters they ask the oldest.",
+			"a change says so on standard error. Of several dev clusters they ask the oldest. " +
+			"While a replica has that socket or that port, a change is refused unless --server or a context chooses.",
 		Example: "  slim-cp dev\n  slim-cp dev --groups 20 --topology star\n  slim-cp dev --no-fleet --data-dir ./dev",
 		Args:    cobra.NoArgs,
 		PreRunE: func(command *cobra.Command, _ []string) error { return checkDev(command, options) },

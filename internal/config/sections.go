@@ -25,7 +25,8 @@ func (c *Config) keys() table {
 			byDefault: "none",
 			meaning: "`unix:///PATH` of a further northbound socket, " +
 				"which gives the role `admin` to the replica's user and group. A replica that cannot open it warns, and goes on. " +
-				"Commands [try `unix:///run/slim-cp/api.sock`](operate.md#on-a-replicas-machine) by themselves",
+				"Commands [try `unix:///run/slim-cp/api.sock`](operate.md#on-a-replicas-machine) by themselves, " +
+				"so only a replica with the northbound port 50051 opens that path",
 		},
 		// LISTENER is no key of a file. Under this name the manual describes the keys of all listeners once.
 		{name: anyListener, below: northboundKeys(new(Listener))},

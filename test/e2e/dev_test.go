@@ -64,6 +64,8 @@ func TestDevIsFoundOnlyIfNothingElseIsMeant(t *testing.T) {
 	if _, stdout, stderr := d.Try(t, `"$CP" node list`); !strings.HasPrefix(stdout, "0 node(s)") || stderr != "" {
 		t.Errorf("with a replica at the default address:\n%s%s", stdout, stderr)
 	}
+	wantAtDesk(t, d, `"$CP" segment add shop`, 2, "--server 127.0.0.1:50051 for the replica")
+	wantAtDesk(t, d, `"$CP" segment add shop --server 127.0.0.1:50051`, 0, "shop")
 }
 
 func TestDevThatIsKilledLeavesOnlyItsDataDirectory(t *testing.T) {

@@ -24,6 +24,7 @@ type Client struct {
 	flags         connectionFlags
 	dev           devFallback
 	report        changeReport
+	expectsChange bool // see ExpectChange
 	warnedOfFiles bool // true once the warnings about the client's files are printed
 }
 

@@ -24,13 +24,12 @@ type devFallback struct {
 	servers    []string
 	consoleURL string
 	// notice names the dev cluster that is used. It is printed once, before a change or with -o wide.
-	notice              string
-	commandChangesState bool
+	notice string
 }
 
 // Endpoints returns the servers that a command connects to: the configured ones, or else the socket of
 // this machine's replica, or else the default server. If the default server refuses connections and a dev
-// cluster runs, it returns that cluster's replicas.
+// cluster runs, it returns that cluster's replicas. It refuses a change for which it would have to guess.
 func (c *Client) Endpoints(command *cobra.Command) ([]Endpoint, error) {
 	c.flags.tokenProgram = cmp.Or(c.flags.tokenProgram, &tokenProgram{})
 	endpoints, err := c.flags.resolve(command.Context(), command.Flags(), c.program, c.defaultServer)
@@ -43,7 +42,13 @@ func (c *Client) Endpoints(command *cobra.Command) ([]Endpoint, error) {
 	}
 	_, needsPort := command.Annotations[NeedsPortAnnotation]
 	if c.program.triesLocalSocket && c.defaultServer == DefaultServer && !needsPort {
+		isUnconfigured := endpoints[0].isUnconfigured()
 		endpoints[0] = tryLocalSocket(command.Context(), endpoints[0])
+		if isUnconfigured && c.isChange(command) {
+			if err := checkOneCluster(command.Context(), endpoints[0]); err != nil {
+				return nil, err
+			}
+		}
 	}
 	c.dev.once.Do(func() {
 		if cluster, found := findDevCluster(command.Context(), endpoints[0]); found {
@@ -55,7 +60,7 @@ func (c *Client) Endpoints(command *cobra.Command) ([]Endpoint, error) {
 	if c.dev.servers == nil {
 		return endpoints, nil
 	}
-	if c.dev.commandChangesState || output.FormatOf(command) == output.Wide {
+	if c.expectsChange || output.FormatOf(command) == output.Wide {
 		fmt.Fprint(command.ErrOrStderr(), c.dev.notice)
 		c.dev.notice = ""
 	}
@@ -65,10 +70,6 @@ func (c *Client) Endpoints(command *cobra.Command) ([]Endpoint, error) {
 		return replica
 	}), nil
 }
-
-// ExpectChange marks the command as one that changes state, so that the user is told if a dev cluster gets
-// the change. Submit does so by itself.
-func (c *Client) ExpectChange() { c.dev.commandChangesState = true }
 
 // DevConsoleURL returns the address of the web console of the dev cluster that Endpoints has chosen, or "".
 func (c *Client) DevConsoleURL() string { return c.dev.consoleURL }
@@ -84,11 +85,16 @@ func findDevCluster(ctx context.Context, usual Endpoint) (devsocket.Cluster, boo
 	if len(clusters) == 0 {
 		return devsocket.Cluster{}, false
 	}
-	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", usual.Address)
+	return clusters[0], errors.Is(tryPort(ctx, usual.Address), syscall.ECONNREFUSED)
+}
+
+// tryPort returns the error of a connection to an address, or nil if something listens there.
+func tryPort(ctx context.Context, address string) error {
+	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", address)
 	if err == nil {
 		_ = conn.Close()
 	}
-	return clusters[0], errors.Is(err, syscall.ECONNREFUSED)
+	return err
 }
 
 // DevPort returns the port of the dev cluster that slim-cp's commands use if they are given no flags,

@@ -7,19 +7,23 @@ import (
 	"net"
 	"syscall"
 
+	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/network/listener"
 )
 
 // LocalSocket is where a generated replica serves root and its own group. Only tests change it.
-var LocalSocket = "/run/slim-cp/api.sock"
+var LocalSocket = config.DefaultLocalSocket
 
 // NeedsPortAnnotation marks a command that derives other addresses from the server's host.
 const NeedsPortAnnotation = "needs-port"
 
+// isUnconfigured reports whether the user has set neither a server nor credentials, which are meant for a port.
+func (e Endpoint) isUnconfigured() bool { return e.isDefault && e.TLS == nil && e.Authorization == "" }
+
 // tryLocalSocket returns the endpoint with the address of the replica on this machine, if nothing at all is
-// configured and the user may use its socket. An endpoint with credentials is meant for a port.
+// configured and the user may use its socket.
 func tryLocalSocket(ctx context.Context, usual Endpoint) Endpoint {
-	if !usual.isDefault || usual.TLS != nil || usual.Authorization != "" {
+	if !usual.isUnconfigured() {
 		return usual
 	}
 	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "unix", LocalSocket)

@@ -124,6 +124,7 @@ func (d *directory) replicaFile(replica Replica, from sources) (wanted replicaFi
 		"Name": replica.Name, "Host": replica.Host, "Keys": keyNames,
 		"Advertise": net.JoinHostPort(replica.Host, port), "Join": withPort(d.inventory.hosts(), port),
 		"SiteAddress": d.siteAddress(replica, from), "KeysAt": d.inventory.keysDir(), "SharesKey": d.inventory.Kubernetes != nil,
+		"HasLocalSocket": d.inventory.Kubernetes == nil && from.port("northbound") == defaultPorts["northbound"],
 	})
 	if err != nil {
 		return wanted, err

@@ -217,3 +217,16 @@ func TestGenerateWarnsOfANullThatRemovesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAClusterOnTheDefaultPortGetsTheDefaultSocket(t *testing.T) {
+	for settings, want := range map[string]bool{
+		`southbound: {endpoint: "0.0.0.0:51052"}`: true,
+		`northbound: {endpoint: "0.0.0.0:51051"}`: false,
+	} {
+		generateWith(t, onMachines, settings)
+		file, err := os.ReadFile("slim-cluster/replicas/cp-1/slim-cp.yaml")
+		if err != nil || strings.Contains(string(file), "local_socket") != want {
+			t.Errorf("with %s: %v\n%s", settings, err, file)
+		}
+	}
+}

@@ -5,7 +5,7 @@ northbound:
   tls:
     source: {type: file, cert: {{.KeysAt}}/server.pem, key: {{.KeysAt}}/server.key}
     client_ca: {type: file, path: {{.KeysAt}}/operator-ca.pem}
-{{- if not .SharesKey}}
+{{- if .HasLocalSocket}}
 # Root needs no credentials for commands on this machine.
 local_socket: "unix:///run/slim-cp/api.sock"
 {{- end}}

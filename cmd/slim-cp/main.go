@@ -19,6 +19,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli"
 	"github.com/slim-cp/slim-cp/cmd/cli/manual"
+	"github.com/slim-cp/slim-cp/cmd/cli/upstreamclaim"
 	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
 )
 
@@ -78,7 +79,7 @@ func newRoot() *cobra.Command {
 	}
 	// For compatibility with upstream's control plane, which has no subcommands, "-c FILE" alone runs a replica.
 	root.Flags().StringVarP(&file, "config", "c", "", "serve with this configuration file")
-	root.AddCommand(newServe(), cli.NewSidecarCommand(versionText()), newDev(), newImport(), manual.NewCommand())
+	root.AddCommand(newServe(), cli.NewSidecarCommand(versionText()), newDev(), newImport(), manual.NewCommand(), upstreamclaim.NewCommand())
 	root.AddCommand(cli.NewCommands(cli.Options{
 		Dialect: cli.SlimCP,
 		Offline: []*cobra.Command{newRecover(), newDiscardSetAside()},

@@ -110,8 +110,8 @@ func (o objects) configFile(pod string) string {
 
 // apiServer is a real kube-apiserver. It has no controllers and no machines.
 type apiServer struct {
-	url, kubeconfig string
-	client          *http.Client
+	url, kubeconfig, caFile string
+	client                  *http.Client
 }
 
 func startAPIServer(t *testing.T) apiServer {
@@ -126,8 +126,8 @@ func startAPIServer(t *testing.T) apiServer {
 		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24",
 		"--tls-cert-file", ca.Path("server.pem"), "--tls-private-key-file", ca.Path("server.key"), "--client-ca-file", ca.CA(),
 		"--service-account-key-file", ca.Path("server.key"), "--service-account-signing-key-file", ca.Path("server.key"),
-		"--service-account-issuer=https://test", "--disable-admission-plugins=ServiceAccount,Priority")
-	api := apiServer{url: "https://" + process.Loopback(port), client: &http.Client{
+		"--service-account-issuer=https://test", "--authorization-mode=RBAC", "--disable-admission-plugins=ServiceAccount,Priority")
+	api := apiServer{url: "https://" + process.Loopback(port), caFile: ca.CA(), client: &http.Client{
 		Timeout: waitTime, Transport: &http.Transport{TLSClientConfig: ca.Client(t, "admin"), ForceAttemptHTTP2: true},
 	}}
 	api.kubeconfig = write(t, folder, "kubeconfig", fmt.Sprintf(`
@@ -173,6 +173,10 @@ func (a apiServer) ask(method, path, body string) (object any, err error) {
 
 // validate has the server decode an object strictly and validate it. Nothing is stored.
 func (a apiServer) validate(namespace string, object any) error {
+	return a.create(namespace, object, "dryRun=All&fieldValidation=Strict")
+}
+
+func (a apiServer) create(namespace string, object any, query string) error {
 	body, err := yaml.Marshal(object)
 	if err != nil {
 		return err
@@ -185,7 +189,7 @@ func (a apiServer) validate(namespace string, object any) error {
 		path += "/namespaces/" + namespace
 	}
 	plural := cmp.Or(map[string]string{"Ingress": "ingresses", "NetworkPolicy": "networkpolicies"}[kind], strings.ToLower(kind)+"s")
-	return a.call(http.MethodPost, path+"/"+plural+"?dryRun=All&fieldValidation=Strict", string(body))
+	return a.call(http.MethodPost, path+"/"+plural+"?"+query, string(body))
 }
 
 // pod returns a pod of the StatefulSet. Kubernetes validates much of a template only then.

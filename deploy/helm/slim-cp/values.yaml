@@ -10,6 +10,7 @@ replicaCount: 3
 # true: upgrade anyway.
 upgradeWithPodsDown: false
 # Before an upgrade changes anything, a pod with the new image and values checks the configuration.
+# Under Argo CD, a Job checks instead that the sync does not prune the database of upstream's chart.
 preflight: true
 # Of the StatefulSet. With {type: OnDelete} you restart the pods yourself.
 updateStrategy: {type: RollingUpdate}

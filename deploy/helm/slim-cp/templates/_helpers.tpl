@@ -127,6 +127,7 @@ Therefore its file has the name of its pod, and another pod does not start.
 
 {{/* Refuses values that would lose the state or the quorum. */}}
 {{- define "slim-cp.check" -}}
+{{- include "slim-cp.checkCharacters" . }}
 {{- include "slim-cp.checkKeys" (list "" .Values) }}
 {{- range $section := list "image" "tls" "localListener" "extraSecret" "service" "southboundService" "persistence" "snapshots" "recovery" "spire" "ingressNorth" "ingressSouth" "networkPolicy" "podDisruptionBudget" "serviceAccount" }}
 {{- with get $.Values $section }}{{ include "slim-cp.checkKeys" (list (print $section ".") .) }}{{ end }}
@@ -149,6 +150,14 @@ Therefore its file has the name of its pod, and another pod does not start.
 {{- if .Values.persistence.existingClaim }}
 {{- fail (printf "persistence.existingClaim: replicas cannot share a volume: give the first one a claim named data-%s-0, or set replicaCount to 1" (include "slim-cp.name" .)) }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses a key with an invisible character, such as a byte order mark between joined files. It would be ignored. Takes the root. */}}
+{{- define "slim-cp.checkCharacters" -}}
+{{- $invisible := `[\p{Cf}\x{85}\x{a0}\x{34f}\x{115f}\x{1160}\x{1680}\x{2000}-\x{200a}\x{202f}\x{205f}\x{2800}\x{3000}\x{3164}\x{fe00}-\x{fe0f}\x{ffa0}]` }}
+{{- with regexFind (printf `[{,]"[^"\\]*%s[^"\\]*":` $invisible) (toRawJson .Values) }}
+{{- fail (printf "the key %+q has an invisible character: type the line again, or save joined files without a byte order mark" (trimAll `{,":` .)) }}
 {{- end }}
 {{- end }}
 

@@ -98,3 +98,11 @@ Takes the root, and the live Deployment, which is empty for a new site and when 
 {{- with $missing }}{{ fail (join "; " .) }}{{ end }}
 {{- end }}
 {{- end }}
+
+{{/* Refuses a key with an invisible character, such as a byte order mark between joined files. It would be ignored. Takes the root. */}}
+{{- define "slim-site.checkCharacters" -}}
+{{- $invisible := `[\p{Cf}\x{85}\x{a0}\x{34f}\x{115f}\x{1160}\x{1680}\x{2000}-\x{200a}\x{202f}\x{205f}\x{2800}\x{3000}\x{3164}\x{fe00}-\x{fe0f}\x{ffa0}]` }}
+{{- with regexFind (printf `[{,]"[^"\\]*%s[^"\\]*":` $invisible) (toRawJson .Values) }}
+{{- fail (printf "the key %+q has an invisible character: type the line again, or save joined files without a byte order mark" (trimAll `{,":` .)) }}
+{{- end }}
+{{- end }}

@@ -25,6 +25,7 @@
 {{- fail (printf "group: this release is the site %q: give each site a namespace of its own, and apply the secret.yaml of %q here again if you have replaced it" . .) }}
 {{- end }}
 {{- end }}
+{{- include "slim-site.checkCharacters" . }}
 {{- include "slim-site.checkUpgrade" (list . $live) -}}
 apiVersion: apps/v1
 kind: Deployment

@@ -13,6 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -110,11 +111,12 @@ func (m *membership) joinVia(ctx context.Context, address, via string) error {
 func joinCommandForOther(own *Peers, address string) string {
 	host, port, _ := net.SplitHostPort(address)       // The address is valid, since it was dialled.
 	_, ownPort, _ := net.SplitHostPort(own.Advertise) // The advertised address was validated with the options.
-	command := "slim-cp cluster join " + own.Advertise + " --server "
-	if port == ownPort && own.OperatorPort != "" {
-		return fmt.Sprintf("%q", command+net.JoinHostPort(host, own.OperatorPort))
+	operatorPort, explanation := own.OperatorPort, ""
+	if port != ownPort || operatorPort == "" {
+		operatorPort, explanation = "PORT", " with the new replica's port for operators"
 	}
-	return fmt.Sprintf("%q with the new replica's port for operators", command+net.JoinHostPort(host, "PORT"))
+	command := shell.Command("slim-cp cluster join %s --server %s", own.Advertise, net.JoinHostPort(host, operatorPort))
+	return `"` + command + `"` + explanation
 }
 
 // adviceForTwoClusters returns the remedy for a join between two different clusters. It depends on the

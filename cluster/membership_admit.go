@@ -14,6 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sleep"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -83,7 +84,7 @@ func (m *membership) validateJoin(ctx context.Context, request *slimcppb.JoinReq
 	followsSuccessor := replaces && !predecessor.Voter
 	if name := fsm.ReplicaName(id); !known && !followsSuccessor && m.options.Peers.Identity.Mode == IdentityRequire && view.NameDenied(name) {
 		return refusef("a replica named %s was removed, and its certificate may still be valid: "+
-			"run \"slim-cp cluster allow %s\" on a member, then join again", name, name)
+			`run "%s" on a member, then join again`, name, shell.Command("slim-cp cluster allow %s", name))
 	}
 	if !known && len(m.raft.members()) >= maxReplicas && (!replaces || len(m.raft.members()) > maxReplicas) {
 		return refusef("the cluster has %d replicas, at most %d are accepted", len(m.raft.members()), maxReplicas)

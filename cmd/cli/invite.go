@@ -21,6 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -75,7 +76,7 @@ func addAddressesAndCAs(c *client.Client, command *cobra.Command, line *slimcppb
 	case command.Flags().Changed("address"):
 		if caFile == "" {
 			output.Warn(command, "the invitation has no CA, so the site's system must trust the certificate at that address. "+
-				"If the replicas' own CA has signed it, invite again with --ca-file "+cmdline.Quote(trusted))
+				"If the replicas' own CA has signed it, invite again with "+shell.Command("--ca-file %s", trusted))
 		}
 	default:
 		// Read the defaults from the folder of the trusted CA file. That folder belongs to the cluster
@@ -137,7 +138,7 @@ func invite(
 			peers = []string{"OTHER_GROUP"}
 		}
 		links = xslices.Map(peers, func(peer string) string {
-			return "slim-cp link add " + cmdline.Quote(line.GetGroup()) + " " + cmdline.Quote(peer)
+			return shell.Command("slim-cp link add %s %s", line.GetGroup(), peer)
 		})
 	}
 	if printer.Format.IsHumanReadable() { // Remarks go to standard error, so that a pipe gets only the invitation.

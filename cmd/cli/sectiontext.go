@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 )
 
@@ -107,7 +108,7 @@ func (w *sectionWriter) inline(elements []troubleshooting.Element) string {
 func (w *sectionWriter) reference(link troubleshooting.Element) int {
 	target := link.File
 	if link.Section != "" {
-		target = troubleshootPrefix + link.Section
+		target = shell.Command("slim-cp troubleshoot %s", link.Section)
 	}
 	if !slices.Contains(w.references, target) {
 		w.references = append(w.references, target)

@@ -10,11 +10,9 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/internal/text/nearest"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 )
-
-// troubleshootPrefix, followed by a section's name, is the command that prints that section.
-const troubleshootPrefix = "slim-cp troubleshoot "
 
 func troubleshootCommand() *cobra.Command {
 	command := verbCommand("troubleshoot [SECTION|REASON|ALERT|URL|WORD...]", "Print the help of a finding or an alert, or list all sections of Troubleshooting",
@@ -53,7 +51,7 @@ func printSectionList(command *cobra.Command, sections []troubleshooting.Section
 		}
 		text.WriteString("  " + section.Name + "\n")
 	}
-	text.WriteString("\n\"" + troubleshootPrefix + "SECTION\" prints one of these.\n")
+	text.WriteString("\n\"slim-cp troubleshoot SECTION\" prints one of these.\n")
 	return output.Write(command, strings.TrimPrefix(text.String(), "\n"), sectionNames(sections), sectionNames(sections))
 }
 
@@ -63,7 +61,7 @@ func printHelpFor(command *cobra.Command, query string) error {
 	found := troubleshooting.Search(query)
 	if len(found) == 0 {
 		hint := nearest.Hint(query, slices.Values(helpTopics()))
-		return fmt.Errorf("section %.100q not found%s (%q lists all)", query, hint, strings.TrimSpace(troubleshootPrefix))
+		return fmt.Errorf(`section %.100q not found%s ("slim-cp troubleshoot" lists all)`, query, hint)
 	}
 	if len(found) > 1 {
 		return printSectionList(command, found)
@@ -82,7 +80,7 @@ func printHelpFor(command *cobra.Command, query string) error {
 // the replica is newer.
 func troubleshootCommandFor(help string) string {
 	if section, ok := troubleshooting.Find(help); ok {
-		return troubleshootPrefix + section.Name
+		return shell.Command("slim-cp troubleshoot %s", section.Name)
 	}
 	return help
 }

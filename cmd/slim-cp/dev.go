@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 // maxDevGroups is the maximum of --groups. A full mesh of that many groups stays within the default
@@ -131,7 +131,8 @@ func devBanner(cluster *dev.Cluster, isDefault, keepsState bool) string {
 
 	server, port := "", ""
 	if !isDefault {
-		server, port = " --server http://"+strings.Join(described.Servers(), ",http://"), " --port "+strconv.Itoa(described.Port)
+		server = shell.Command(" --server http://%s", strings.Join(described.Servers(), ",http://"))
+		port = shell.Command(" --port %s", strconv.Itoa(described.Port))
 	}
 	queries := []string{"node list" + server, "status" + server}
 	if cluster.IsFullyConnected() {
@@ -149,8 +150,6 @@ func devBanner(cluster *dev.Cluster, isDefault, keepsState bool) string {
 	return text.String() + "\nCtrl-C stops the cluster and removes its files.\n"
 }
 
-var shellSafeWord = regexp.MustCompile(`^[\w./+-]+$`)
-
 // programName returns the shell word that runs this program from any directory: "slim-cp" if PATH leads
 // to this executable, and otherwise its path.
 func programName() string {
@@ -165,10 +164,7 @@ func programName() string {
 			return name
 		}
 	}
-	if shellSafeWord.MatchString(path) {
-		return path
-	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+	return shell.Command("%s", path)
 }
 
 // newDevAction builds "dev kill" or "dev start", which act on the replicas or simulated nodes of a
@@ -179,7 +175,7 @@ func newDevAction(action, short, done string) *cobra.Command {
 		Use:               action + " [REPLICA|GROUP|NODE]",
 		Short:             short,
 		Long:              short + ". It returns when the replicas that run have a leader, or are too few for one. It also takes a simulated node, or a group of them.",
-		Example:           "  slim-cp dev " + action + "\n  slim-cp dev " + action + " cp-2",
+		Example:           shell.Command("  slim-cp dev %s\n  slim-cp dev %s cp-2", action, action),
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.FixedCompletions([]string{"cp-1", "cp-2", "cp-3"}, cobra.ShellCompDirectiveNoFileComp),
 		RunE: func(command *cobra.Command, args []string) error {

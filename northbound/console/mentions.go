@@ -15,7 +15,7 @@ import (
 type pagesByWord map[string]row
 
 // mentionsIn returns the console page for each word in texts that names an object with such a page. It
-// splits words as the JavaScript function "prose" in web/parts.js does.
+// splits words as the JavaScript function "linked" in web/parts.js does.
 func mentionsIn(view *fsm.View, texts []string) pagesByWord {
 	found := pagesByWord{}
 	for _, text := range texts {

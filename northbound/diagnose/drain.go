@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -140,7 +141,7 @@ func (c *checker) checkSteppedAside(node *fsm.Node) *Finding {
 func (c *checker) holdDownFinding(node *fsm.Node) *Finding {
 	f := nodeFinding(slimcppb.Reason_REASON_HUB_HELD_DOWN, node, "node %s has failed again and again, so routes avoid it where they can until %s",
 		node.ID, c.formatTime(node.Aside.HeldUntil)).
-		withRemedy(`mend the cause; "slim-cp node undrain %s" ends the hold`, node.ID)
+		withRemedy(`mend the cause; "%s" ends the hold`, shell.Command("slim-cp node undrain %s", node.ID))
 	f.isHubOutage = !c.view.AnyMember(node.Group, func(other *fsm.Node) bool { return other.Connected() && other.IsHeldDown() && other.ID < node.ID })
 	return f
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -45,7 +46,8 @@ func (t *tracer) explainSiblingFaults(wanted NamePattern, group string, callers 
 	for _, id := range atMost(faulty, maxListed) {
 		switch node, _ := t.view.Node(id); {
 		case IsCutOff(node):
-			t.addRiskFinding(unknownStateFinding(node, "nothing shows where it passes messages on to").withRemedy(`if it is dead, run "slim-cp node forget %s"`, id))
+			t.addRiskFinding(unknownStateFinding(node, "nothing shows where it passes messages on to").
+				withRemedy(`if it is dead, run "%s"`, shell.Command("slim-cp node forget %s", id)))
 		case node.Silent:
 			t.addRiskFinding(unknownStateFinding(node, "nothing shows which messages it gets, or where it passes them on to"))
 		default:

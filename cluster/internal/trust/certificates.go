@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 // namePlaceholder stands for a replica's name in Certificates.NamePatterns.
@@ -102,7 +103,8 @@ func (c *Certificates) CheckOwn(clientTLS func() *tls.Config) error {
 		return nil
 	case c.matchName(leaf, c.OwnName+"-id") == nil: // The certificate matches the configured name, but the data directory has another.
 		return fmt.Errorf("%w; the data directory belongs to replica %s, and cannot be renamed to %s: start with an empty data directory, "+
-			`and run "slim-cp cluster remove %[2]s" unless that replica still runs (docs/replace.md#move-a-replica-to-another-address)`, err, old, c.OwnName)
+			`and run "%s" unless that replica still runs (docs/replace.md#move-a-replica-to-another-address)`,
+			err, old, c.OwnName, shell.Command("slim-cp cluster remove %s", old))
 	default:
 		return fmt.Errorf("%w; give it one of these names, or let cluster.tls.peer_identity.mode be warn", err)
 	}

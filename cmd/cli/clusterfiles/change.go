@@ -6,6 +6,8 @@ import (
 	"net"
 	"slices"
 	"strings"
+
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 // inventoryChange records what a request has changed in the inventory.
@@ -76,7 +78,8 @@ func (v *inventory) apply(request Request, own handwrittenRoles) (inventoryChang
 	request.Operators = slices.DeleteFunc(slices.Clone(request.Operators), func(name string) bool {
 		isAdmin := slices.Contains(v.Operators, name) && (v.Roles == nil || v.Roles[name] == roleAdmin)
 		if isAdmin {
-			c.warnings = append(c.warnings, fmt.Sprintf("%s is an administrator, and stays one: to lower the role, use --reader %[1]s first", name))
+			c.warnings = append(c.warnings,
+				fmt.Sprintf("%s is an administrator, and stays one: to lower the role, use %s first", name, shell.Command("--reader %s", name)))
 		}
 		return isAdmin
 	})
@@ -180,8 +183,9 @@ func refuseOtherClusterHosts(before, staying []Replica, hosts []string) error {
 	if len(before) < 2 || len(left) == 0 {
 		return nil
 	}
+	list := strings.Join(left, ",")
 	return fmt.Errorf("this directory has a cluster with %s, and the hosts repeat its names: for another cluster use another --dir; "+
-		"to replace hosts add --remove %[1]s; to keep them and grow, list them too", strings.Join(left, ","))
+		"to replace hosts add %s; to keep them and grow, list them too", list, shell.Command("--remove %s", list))
 }
 
 // firstLabel returns the first label of a DNS name, or an IP address unchanged.

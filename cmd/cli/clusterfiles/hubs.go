@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 // defaultHub is the hub of a directory whose first run named no hubs.
@@ -41,8 +43,8 @@ func refuseHubsAsHosts(present []string, request Request) error {
 		others := without(slices.Concat(present, request.Hosts), []string{host})
 		likeTheHub := differInLastChar(host, hub) && !slices.ContainsFunc(others, func(other string) bool { return differInLastChar(host, other) })
 		if likeTheHub || !looksLikeHost(host) && slices.ContainsFunc(others, looksLikeHost) {
-			return fmt.Errorf("host %s looks like the name of a hub: put commas between the hubs, as in --hubs %s,%[1]s; "+
-				"give a machine of that name with its domain", host, request.Hubs[0])
+			return fmt.Errorf("host %s looks like the name of a hub: put commas between the hubs, as in %s; "+
+				"give a machine of that name with its domain", host, shell.Command("--hubs %s,%s", request.Hubs[0], host))
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 // checkRoles refuses settings in which somebody has another role than the user intends. That can happen
@@ -20,7 +21,7 @@ func (d *directory) checkRoles(settings *yaml.Node, request Request, own handwri
 	if d.inventory.Roles == nil {
 		for _, name := range d.inventory.formerOperators() {
 			if own.lowestRole(name) == roleAdmin {
-				d.warnf("%s was removed by an older version, and is still an administrator: use --remove %[1]s again", name)
+				d.warnf("%s was removed by an older version, and is still an administrator: use %s again", name, shell.Command("--remove %s", name))
 			}
 		}
 		return nil

@@ -1,12 +1,12 @@
 package generate
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/helm"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 // kubernetesSteps are the steps of "config generate" for a cluster whose replicas are pods.
@@ -24,7 +24,7 @@ func kubernetesSteps(request clusterfiles.Request, result clusterfiles.Result) [
 	}
 	forward := nextStep{
 		`Reach it, for all commands and "slim-cp console"`,
-		[]string{"kubectl port-forward --namespace " + namespace + " statefulset/" + clusterfiles.Workload + " 50051 50052 50054 > /dev/null &"},
+		[]string{shell.Command("kubectl port-forward --namespace %s statefulset/"+clusterfiles.Workload+" 50051 50052 50054 > /dev/null &", namespace)},
 	}
 	if !result.IsNewCluster {
 		forward.text = "Stop the earlier port-forward, which does not outlast a restart of its pod, and start a new one"
@@ -40,11 +40,12 @@ func shrinkingSteps(result clusterfiles.Result) (before, after []nextStep) {
 	if len(result.Retired) == 0 {
 		return nil, nil
 	}
-	kubectl := "kubectl --namespace " + result.Kubernetes.Namespace
+	namespace := result.Kubernetes.Namespace
 	remove, forget := nextStep{text: "Take the last replicas out of the cluster"}, nextStep{text: "Delete their volumes"}
 	for _, replica := range slices.Backward(result.Retired) {
-		remove.commands = append(remove.commands, fmt.Sprintf("%s exec %s-0 -- slim-cp cluster remove %s", kubectl, clusterfiles.Workload, replica.Name))
-		forget.commands = append(forget.commands, kubectl+" delete pvc data-"+replica.Name)
+		remove.commands = append(remove.commands,
+			shell.Command("kubectl --namespace %s exec %s-0 -- slim-cp cluster remove %s", namespace, clusterfiles.Workload, replica.Name))
+		forget.commands = append(forget.commands, shell.Command("kubectl --namespace %s delete pvc data-%s", namespace, replica.Name))
 	}
 	return []nextStep{remove}, []nextStep{forget}
 }
@@ -60,9 +61,9 @@ func kubernetesHubStep(hubs []string, result clusterfiles.Result) nextStep {
 		if !result.Published { // The cluster has no outside address, so all sites are in this Kubernetes cluster.
 			host = "slim-links." + site.Namespace(hub) + ".svc"
 		}
-		step.commands = append(step.commands, fmt.Sprintf(
-			"slim-cp group join %s.invitation --kubernetes --image %s --via 127.0.0.1:50052 --dir sites/%[1]s --external-endpoint %[3]s:443",
-			hub, result.Kubernetes.Image, host))
+		step.commands = append(step.commands, shell.Command(
+			"slim-cp group join %s.invitation --kubernetes --image %s --via 127.0.0.1:50052 --dir sites/%s --external-endpoint %s:443",
+			hub, result.Kubernetes.Image, hub, host))
 	}
 	return step
 }

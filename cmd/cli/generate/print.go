@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
-	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 // printGenerated prints what "config generate" has done, and the user's next steps.
@@ -22,7 +22,7 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 	if result.AccessChanged || result.HasOpenPorts || request.Renew || namesSomebody {
 		text.WriteString("\n" + accessSummary(result))
 	}
-	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{"cd " + cmdline.Quote(dir)}}
+	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{shell.Command("cd %s", dir)}}
 	var steps []any
 	for _, step := range append([]nextStep{enter}, nextSteps(request, result)...) {
 		text.WriteString("\n" + output.Indented(step.text+":", step.commands))

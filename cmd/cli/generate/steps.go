@@ -3,13 +3,14 @@ package generate
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
-	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/internal/auth/caller"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 // nextStep is an instruction that "config generate" prints for the user: a sentence and its shell commands.
@@ -39,7 +40,7 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 		switch {
 		case slices.Contains(result.Added, replica):
 			added = append(added, replica.Name)
-			copies = append(copies, "ssh root@"+replica.Host+" mkdir -p /etc/slim-cp")
+			copies = append(copies, shell.Command("ssh root@%s mkdir -p /etc/slim-cp", replica.Host))
 		case !result.Changed(replica.Folder()):
 			continue
 		case slices.Contains(result.ReplicasToRestart, replica.Name):
@@ -47,7 +48,7 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 		default:
 			reloaded = append(reloaded, replica.Name)
 		}
-		copies = append(copies, "scp "+replica.Folder()+"/* "+cmdline.Quote("root@"+bracketIPv6(replica.Host)+":/etc/slim-cp/"))
+		copies = append(copies, shell.Command("scp %s/* %s", replica.Folder(), "root@"+bracketIPv6(replica.Host)+":/etc/slim-cp/"))
 		checks = append(checks, inputChecks(replica.Host, result.OutsideInputs[replica.Name])...)
 	}
 	if len(copies) > 0 {
@@ -87,11 +88,11 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 // inputChecks returns the commands that fail if a machine lacks a file, or a $VARIABLE in the unit's environment.
 func inputChecks(host string, inputs []string) []string {
 	return xslices.Map(inputs, func(needed string) string {
-		check := "ls -l " + cmdline.Quote(needed)
+		check := shell.Command("ls -l %s", needed)
 		if name, isVariable := strings.CutPrefix(needed, "$"); isVariable {
-			check = "grep -c " + cmdline.Quote("^"+name+"=") + " /etc/default/slim-cp"
+			check = shell.Command("grep -c %s /etc/default/slim-cp", "^"+name+"=")
 		}
-		return "ssh root@" + host + " " + cmdline.Quote(check)
+		return shell.Command("ssh root@%s %s", host, check)
 	})
 }
 
@@ -105,8 +106,8 @@ func bracketIPv6(host string) string {
 
 // contextVariables returns the shell assignments that make commands use the context in an operator's folder.
 func contextVariables(operator string) string {
-	return fmt.Sprintf(`SLIM_CP_CONTEXT=%s %s="$PWD/%s/%s"`,
-		operator, client.ContextsVariable, clusterfiles.OperatorFolder(operator), clusterfiles.ContextsFile)
+	return shell.Command("SLIM_CP_CONTEXT=%s "+client.ContextsVariable+`="$PWD"/%s/%s`,
+		operator, clusterfiles.OperatorFolder(operator), clusterfiles.ContextsFile)
 }
 
 // administratorSteps returns the printed steps that select an administrator's context in the shell,
@@ -151,7 +152,7 @@ func nonAdminSteps(result clusterfiles.Result) (steps []nextStep) {
 }
 
 func replicaCheck(result clusterfiles.Result) string {
-	return fmt.Sprint("slim-cp cluster status --wait --expect-replicas ", len(result.Replicas))
+	return shell.Command("slim-cp cluster status --wait --expect-replicas %s", strconv.Itoa(len(result.Replicas)))
 }
 
 // retiringSteps returns the printed step that removes from the cluster the replicas that this run has
@@ -165,7 +166,9 @@ func retiringSteps(result clusterfiles.Result) []nextStep {
 		added := xslices.Map(result.Added, func(r clusterfiles.Replica) string { return r.Name })
 		text = `Once "slim-cp cluster status" shows ` + strings.Join(added, ", ") + " as a voter, take"
 	}
-	removals := xslices.Map(result.Retired, func(replica clusterfiles.Replica) string { return "slim-cp cluster remove " + replica.Name })
+	removals := xslices.Map(result.Retired, func(replica clusterfiles.Replica) string {
+		return shell.Command("slim-cp cluster remove %s", replica.Name)
+	})
 	return []nextStep{{
 		text + ` the old replicas out of the cluster, one at a time; "cluster leave" at one that still runs is gentler on its nodes`,
 		append(removals, replicaCheck(result)),
@@ -192,13 +195,13 @@ func hubSteps(result clusterfiles.Result) []nextStep {
 	hubs := result.NewHubs
 	join := func(hub string) []string {
 		return []string{
-			"sudo slim-cp group join " + hub + ".invitation --dir /etc/slim --external-endpoint HOST:46359",
+			shell.Command("sudo slim-cp group join %s.invitation --dir /etc/slim --external-endpoint HOST:46359", hub),
 			"sudo systemctl enable --now slim-cp-sidecar slim-cp-node",
 		}
 	}
 	invite := nextStep{
 		"Invite the hubs, and then each other site by its own name",
-		xslices.Map(hubs, func(hub string) string { return "slim-cp group invite " + hub + " > " + hub + ".invitation" }),
+		xslices.Map(hubs, func(hub string) string { return shell.Command("slim-cp group invite %s > %s.invitation", hub, hub) }),
 	}
 	switch {
 	case !result.IsNewCluster:

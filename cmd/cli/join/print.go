@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/helm"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 // print writes the result of the join: warnings about what keeps the site from working, and the
@@ -72,24 +72,25 @@ func (j *groupJoin) serviceHint() string {
 	case j.Dir == site.ServiceDir:
 		return install + " and repeat this command as root.\n"
 	}
-	return fmt.Sprintf("%s, rename that directory to %s,\nand repeat this command as root with --dir %[2]s.\n", install, site.ServiceDir)
+	return install + ", rename that directory to " + site.ServiceDir + ",\nand repeat this command as root with --dir " + site.ServiceDir + ".\n"
 }
 
 // startCommands returns the shell commands that start the site's node.
 func (j *groupJoin) startCommands() []string {
-	path := func(name string) string { return cmdline.Quote(filepath.Join(j.Dir, name)) }
-	switch node := "slim --config " + path("node.yaml"); {
+	path := func(name string) string { return filepath.Join(j.Dir, name) }
+	switch node := shell.Command("slim --config %s", path("node.yaml")); {
 	case j.Kubernetes:
 		namespace := cmp.Or(j.namespace, "slim")
 		return []string{
-			"helm template slim UPSTREAM_CHART --namespace " + namespace + " --values " + path("values.yaml") + " > " + path("chart.yaml"),
-			"kubectl create namespace " + namespace, "kubectl apply --namespace " + namespace + " --kustomize " + path(""),
+			shell.Command("helm template slim UPSTREAM_CHART --namespace %s --values %s > %s", namespace, path("values.yaml"), path("chart.yaml")),
+			shell.Command("kubectl create namespace %s", namespace),
+			shell.Command("kubectl apply --namespace %s --kustomize %s", namespace, path("")),
 		}
 	case j.Service != nil:
 		return j.ServiceCommands()
 	case j.noSidecar:
 		return []string{node}
 	default:
-		return []string{"slim-cp sidecar --config " + path("sidecar.yaml") + " &", node}
+		return []string{shell.Command("slim-cp sidecar --config %s &", path("sidecar.yaml")), node}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 func (j *groupJoin) warnf(format string, args ...any) {
@@ -25,7 +26,8 @@ func (j *groupJoin) warnOfObstacles() {
 		j.warnf("listening on port %d needs root or CAP_NET_BIND_SERVICE", j.LinkPort())
 	}
 	if searchPath := j.MissingNodeProgramPath(); searchPath != "" {
-		j.notef(`The program slim, upstream's node, is missing from %s. Build it with "cargo install --locked %s", and install it in /usr/local/bin.`, searchPath, site.NodeCrate)
+		j.notef(`The program slim, upstream's node, is missing from %s. Build it with "%s", and install it in /usr/local/bin.`,
+			searchPath, shell.Command("cargo install --locked %s", site.NodeCrate))
 	}
 	if j.LowLatency && !j.keptEdits {
 		j.notef("The sidecar dials the links. If the site needs a proxy, give the sidecar HTTPS_PROXY and NO_PROXY, " +

@@ -3,11 +3,13 @@ package output
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 // This file abbreviates and wraps texts for display. Commands and replicas produce them in full, as -o
@@ -37,17 +39,27 @@ var (
 	linkID     = regexp.MustCompile(`\blink [0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{4}([0-9a-f]{8})` + wordEnd)
 	// longTime matches an RFC 3339 time, the word before it and an optional "(… ago)" after it.
 	longTime = regexp.MustCompile(`(^ *|: |\b(?:since|until|at) | )(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)( \([\w.]+ ago\))?` + wordEnd)
-	// unbreakableWord matches a word with its trailing spaces. A command in quotes counts as one word.
+	// unbreakableWord matches a word with its trailing spaces. A short text in quotes counts as one word.
 	unbreakableWord = regexp.MustCompile(` *(?:"[^" ][^"]{0,70}"|[^ ])+ *`)
 )
 
 // Abbreviate shortens the ids and times of a text. "link 0198c0de-0000-7000-8000-000000000001 is down
-// since 2026-01-02T15:04:05Z" becomes "link …00000001 is down for 3m".
+// since 2026-01-02T15:04:05Z" becomes "link …00000001 is down for 3m". Commands stay as they are.
 func Abbreviate(text string) string {
 	// Most cells of a long table have no id and no time, and need none of the patterns.
 	if strings.Count(text, "-") < 4 && strings.Count(text, ":") < 2 && !strings.Contains(text, "/NULL_COMPONENT") {
 		return text
 	}
+	var brief strings.Builder
+	done := 0
+	for _, command := range shell.Find(text) {
+		brief.WriteString(abbreviateProse(text[done:command.Start]) + text[command.Start:command.End])
+		done = command.End
+	}
+	return brief.String() + abbreviateProse(text[done:])
+}
+
+func abbreviateProse(text string) string {
 	text = linkID.ReplaceAllString(instanceID.ReplaceAllString(noInstance.ReplaceAllString(text, "$1$2"), "$1…$2"), "link …$1$2")
 	return longTime.ReplaceAllStringFunc(text, func(match string) string {
 		parts := longTime.FindStringSubmatch(match)
@@ -106,7 +118,7 @@ func Wrap(text string, maxWidth int, indent string) []string {
 	}
 	words := strings.SplitAfter(text, " ")
 	if maxWidth >= LineWidth {
-		words = unbreakableWord.FindAllString(text, -1)
+		words = unbreakableWords(text)
 	}
 	lines := []string{""}
 	for _, word := range words {
@@ -117,6 +129,18 @@ func Wrap(text string, maxWidth int, indent string) []string {
 		}
 	}
 	return xslices.Map(lines, func(line string) string { return strings.TrimRight(line, " ") })
+}
+
+// unbreakableWords splits a text where a line may end, which is never within a command.
+func unbreakableWords(text string) (words []string) {
+	commands, start := shell.Find(text), 0
+	for _, match := range unbreakableWord.FindAllStringIndex(text, -1) {
+		end := match[1]
+		if !slices.ContainsFunc(commands, func(command shell.Span) bool { return command.Start < end && end < command.End }) {
+			words, start = append(words, text[start:end]), end
+		}
+	}
+	return words
 }
 
 // elideMiddle cuts the middle out of a text that is longer than maxWidth. It keeps both ends, since

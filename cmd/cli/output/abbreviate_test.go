@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/slim-cp/slim-cp/internal/text/shell"
+	"github.com/slim-cp/slim-cp/test/rig/paste"
 )
 
 func TestBriefTexts(t *testing.T) {
@@ -59,6 +62,18 @@ func TestWrappingKeepsCommandsAndLongWordsWhole(t *testing.T) {
 	} {
 		if got := fitLines(text); got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+	}
+}
+
+func TestATerminalShowsACommandWholeAndOnOneLine(t *testing.T) {
+	const uuid = "0198c0de-0000-7000-8000-000000000001"
+	for _, id := range append(paste.Hostile(), "a/b/c/"+uuid, "a/b/c/NULL_COMPONENT", "a/link "+uuid, "a/since 2026-01-02T15:04:05Z",
+		strings.Repeat("a long id ", 20), `a/"slim-cp node`) {
+		command := `"` + shell.Command("slim-cp node undrain %s", id) + `"`
+		shown := fitLines(Printable("node " + id + " is held down: mend the cause; " + command + " ends the hold of link " + uuid))
+		if !strings.Contains(shown, command) || !strings.HasSuffix(shown, "…00000001") {
+			t.Errorf("a sentence with %s is shown as\n%s", command, shown)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package site
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"os/user"
@@ -9,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 const (
@@ -75,7 +75,7 @@ func (s Site) ServiceCommands() []string {
 		listener = nodeUnit
 	}
 	return []string{
-		fmt.Sprintf("install -D -m 644 -t /etc/systemd/system/%s.service.d %s/%s", listener, ServiceDir, dropInFile),
+		shell.Command("install -D -m 644 -t /etc/systemd/system/%s.service.d %s/%s", listener, ServiceDir, dropInFile),
 		"systemctl daemon-reload", start,
 	}
 }

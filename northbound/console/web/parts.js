@@ -60,13 +60,24 @@ export function groupList({ groups, count }) {
 /** @param {string} text loses the date of each time that is of today */
 export const shortTimes = (text) => text.replace(new RegExp(`${new Date().toISOString().slice(0, 10)}[T ]([\\d:]{8})Z?`, "g"), "$1");
 
+// A command that follows a double quote, as in find.go of the Go package shell.
+const quotedCommand = /(?<=")((?:slim-cp|slimctl|sudo|systemctl|kubectl|helm) (?:[^"\\]|\\.)*)/;
+
 /**
- * prose links the words of a text that name something. A group may be called like any word, so it
+ * prose shows a sentence of a replica. People paste its commands, so those get no links, and nothing in them is shortened.
+ * @param {string} text
+ * @param {Mentions} mentions
+ */
+export const prose = (text, mentions) =>
+  text.split(quotedCommand).map((part, i) => (i % 2 === 1 ? html("code", {}, part) : linked(part, mentions)));
+
+/**
+ * linked links the words of a text that name something. A group may be called like any word, so it
  * is linked only where a group is expected.
  * @param {string} text
  * @param {Mentions} mentions
  */
-export function prose(text, mentions) {
+function linked(text, mentions) {
   const pieces = shortTimes(text).split(/([ ,:;()="]+)/);
   return pieces.map((word, i) => {
     if (!Object.hasOwn(mentions, word)) return word;

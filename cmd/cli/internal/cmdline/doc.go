@@ -1,2 +1,2 @@
-// Package cmdline checks, parses, completes and quotes the words of a command line.
+// Package cmdline checks, parses and completes the words of a command line.
 package cmdline

@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
+	"github.com/slim-cp/slim-cp/internal/text/shell"
 )
 
 // FindChart returns the path of a Helm chart that came with this program: in a checkout, or among the
@@ -26,13 +26,13 @@ func FindChart(name string) (path, missing string) {
 // use server-side apply, which keeps no second copy of the keys in an annotation, and leaves an
 // existing namespace unchanged.
 func InstallCommands(namespace, secretFile, release, chart string, valuesFiles ...string) []string {
-	helm := "helm upgrade --install " + release + " " + cmdline.Quote(chart) + " --namespace " + namespace + " --wait"
+	helm := shell.Command("helm upgrade --install %s %s --namespace %s --wait", release, chart, namespace)
 	for _, file := range valuesFiles {
-		helm += " --values " + cmdline.Quote(file)
+		helm += shell.Command(" --values %s", file)
 	}
 	return []string{
-		"kubectl create namespace " + namespace + " --dry-run=client -o yaml | kubectl apply --server-side -f -",
-		"kubectl apply --server-side --force-conflicts --namespace " + namespace + " -f " + cmdline.Quote(secretFile),
+		shell.Command("kubectl create namespace %s --dry-run=client -o yaml | kubectl apply --server-side -f -", namespace),
+		shell.Command("kubectl apply --server-side --force-conflicts --namespace %s -f %s", namespace, secretFile),
 		helm,
 	}
 }

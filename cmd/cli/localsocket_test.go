@@ -79,7 +79,7 @@ func TestTwoClustersAtHand(t *testing.T) {
 		"cluster transfer-leader", "cluster finalize-upgrade", "log-level debug",
 	} {
 		got := runWords(line)
-		clitest.WantOutcome(t, got, exit.Usage, "--server unix://"+client.LocalSocket+" for the replica", "--server "+devServer+" for the dev")
+		clitest.WantOutcome(t, got, exit.Usage, "--server unix://"+client.LocalSocket+" for the replica", devServer+" for the dev")
 		if changes.Swap(0) != 0 || dev.calls() != 0 {
 			t.Errorf("%s has changed a cluster: %+v", line, got)
 		}

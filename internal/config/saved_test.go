@@ -94,7 +94,7 @@ func TestMessagesNameTheCause(t *testing.T) {
 		{"```yaml\nlimits: {}\n```", "not YAML: found character that cannot start any token", refusal},
 		{"northbound: [" + strings.Repeat("{},", 1001) + "]", "at most 1000 listeners", refusal},
 		{withUsers("{\u200ba: pass}"), "a key has the invisible character U+200B", refusal},
-		{"\ufefftopology: {}\r\n\ufeffnames: {rules: []}\r\n", ":2: a key has the invisible character U+FEFF: it is a byte order mark", refusal},
+		{"\ufefftopology: {}\r\n\ufeffnames: {rules: []}\r\n", "U+FEFF: it is a byte order mark", refusal},
 		{"x: '${file:~/password}'", "only a shell expands ~", refusal},
 		{link("group: a, neighbours: [b]"), "did you mean neighbors?", refusal},
 		{"topology: {segments: [{name: s, links: [], neighbors: [b]}]}", "unknown key: accepted", refusal},

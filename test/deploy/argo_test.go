@@ -34,7 +34,8 @@ func syncOverUpstream(t *testing.T, api apiServer) {
 	token := must.Value(api.ask(http.MethodPost, space+"/serviceaccounts/"+field(pod, "serviceAccountName")+"/token", "spec: {}"))
 	write(t, credentials, "token", field(token, "status token"))
 	write(t, credentials, "ca.crt", string(must.Value(os.ReadFile(api.caFile))))
-	hook := []string{"env", "KUBERNETES_SERVICE_HOST=" + server.Hostname(), "KUBERNETES_SERVICE_PORT=" + server.Port(), binaries.Path("slim-cp")}
+	hook := []string{"env", "KUBERNETES_SERVICE_HOST=" + server.Hostname(), "KUBERNETES_SERVICE_PORT=" + server.Port()}
+	hook = append(hook, binaries.Path("slim-cp"))
 	for _, arg := range items(pod, "containers 0 args") {
 		hook = append(hook, fmt.Sprint(arg))
 	}

@@ -74,7 +74,9 @@ func TestAnInvisibleCharacterInAKeyIsAnError(t *testing.T) {
 			}
 		}
 	}
-	for _, file := range []string{"\ufefftext: a", "text: a\u200b", "list: [a\u200b, b]", "# \u200b\ntext: a", `any: {"a\u200cb": c}`, "any: {münchen: a}"} {
+	for _, file := range []string{
+		"\ufefftext: a", "text: a\u200b", "list: [a\u200b, b]", "# \u200b\ntext: a", `any: {"a\u200cb": c}`, "any: {münchen: a}",
+	} {
 		if failures, _ := lenient.Decode(t.Context(), []byte(file), new(sample)); failures != nil {
 			t.Errorf("%+q: %v", file, failures)
 		}

@@ -44,6 +44,13 @@ type Situation struct {
 // Serve returns the service of a replica in the situation, and its state.
 func (s Situation) Serve(t *testing.T) (*Service, *fsm.Store) {
 	t.Helper()
+	f, options := s.setUp(t)
+	return NewService(options), f.store
+}
+
+// setUp returns the fleet of the situation, and the options of its replica.
+func (s Situation) setUp(t *testing.T) (*fleet, Options) {
+	t.Helper()
 	build := working
 	if s.build != nil {
 		build = s.build
@@ -63,7 +70,7 @@ func (s Situation) Serve(t *testing.T) (*Service, *fsm.Store) {
 	if s.refusals != nil {
 		options.Traffic = func(fsm.SessionName) *slimcppb.TrafficReport { return &slimcppb.TrafficReport{Refusals: s.refusals} }
 	}
-	return NewService(options), f.store
+	return f, options
 }
 
 const (

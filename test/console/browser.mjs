@@ -455,6 +455,20 @@ async function traffic() {
     assert.deepEqual(await overlaps(), []);
   }
 
+  // People paste a command, so it keeps the times and ids that a sentence abbreviates.
+  const service = "a/b/c/0198c0de-0000-7000-8000-000000000001", now = `${new Date().toISOString().slice(0, 19)}Z`;
+  const command = `slim-cp node undrain '${service} ${now} '\\"'<img src=x>'`;
+  const withCommand = (route) => {
+    const status = statusOf(fleet);
+    status.mentions[service] = { view: "name", name: "a/b/c" };
+    status.answer.causes[0].findings[0].remedy = `since ${now}, "${command}" ends the hold of ${service}`;
+    return route.fulfill({ json: status });
+  };
+  await page.route("**/api/status?*", withCommand);
+  await see(".findings p", `Fix: since ${now.slice(11, 19)}, "${command}" ends the hold of a/b/c/0198c0de…`);
+  assert.equal(await page.locator(".findings code").textContent(), command);
+  await page.unroute("**/api/status?*", withCommand);
+
   fleet = hubFleet(5, ["aside", "carries", "spare"], { stall: true });
   for (const words of ["stepped aside", "carries messages", "spare", "waits"]) await see(".label", words);
 

@@ -215,7 +215,7 @@ func TestInviteSaysWhatIsStillNeeded(t *testing.T) {
 	dir := t.TempDir()
 	e.operate("a", joinAt(dir, strings.TrimSpace(e.operate("a", e.invitation("it's-hub")...)))...)
 	e.startSite("it's-hub", dir)
-	e.says(e.invitation("berlin"), `slim-cp link add berlin 'it'\''s-hub'`)
+	e.says(e.invitation("berlin"), `slim-cp link add berlin it\'s-hub`)
 	e.operate("a", "link", "add", "berlin", "it's-hub")
 	e.says(e.invitation("berlin"), "serves one site", "!link add")
 

@@ -95,7 +95,9 @@ func (f *fleet) findingsWith(words string) diagnose.Findings {
 func TestGuardThatTrustsNobodyNamesTheNearestGroup(t *testing.T) {
 	const words = "no group in guard.trusted has a node"
 	for mode, impact := range map[string]diagnose.Impact{"enforce": diagnose.Unknown, "report": diagnose.None} {
-		for written, end := range map[string]string{"i h": "nearest group is i", "I": "nearest group is i", "the-platform": `names "the-platform"`} {
+		for written, end := range map[string]string{
+			"i h": "nearest group is i", "I": "nearest group is i", "the-platform": `names "the-platform"`,
+		} {
 			f := twoHubs(t)
 			guardedBy(mode, written)(f)
 			if got := f.findingsWith(words); len(got) != 1 || got.Impact() != impact || !strings.HasSuffix(got[0].Cause, end) {

@@ -156,7 +156,8 @@ func TestASuggestedGuardTrustsNoTenant(t *testing.T) {
 		{pairsSegment("1", "ha"), pairsSegment("2", "as")},
 		{pairsSegment("1", "ha", "hs", "as"), pairsSegment("2", "ha", "hu", "au")},
 	} {
-		f.wantRefusal(t, f.operator(t).apply(t, topologyOf(fsm.SharedSecret, segments...), false), "guard: {trusted: [HUB], mode", "no tenant")
+		f.wantRefusal(t, f.operator(t).apply(t, topologyOf(fsm.SharedSecret, segments...), false),
+			"guard: {trusted: [HUB], mode", "no tenant")
 	}
 }
 

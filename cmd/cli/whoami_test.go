@@ -40,7 +40,8 @@ func TestTokenCommand(t *testing.T) {
 func TestDevClusterAsksNobodyToLogIn(t *testing.T) {
 	isolate(t)
 	ran := filepath.Join(t.TempDir(), "ran")
-	run(t, Options{Dialect: SlimCP}, "context", "add", "sso", "--server", "127.0.0.1:1", "--token-command", shell.Command("echo a.b.c | tee %s", ran))
+	run(t, Options{Dialect: SlimCP}, "context", "add", "sso", "--server", "127.0.0.1:1",
+		"--token-command", shell.Command("echo a.b.c | tee %s", ran))
 	port := client.DevPort(t.Context())
 	if _, err := os.Stat(ran); err == nil || port != 0 {
 		t.Errorf("the program has run, or the port is %d", port)

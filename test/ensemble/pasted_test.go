@@ -14,7 +14,9 @@ func TestPastedStepsOfAJoinKeepAHostileDirectoryAsText(t *testing.T) {
 	e := formInviting(t, secretsFile(""))
 	line, _ := e.invite("berlin")
 	dir := filepath.Join(t.TempDir(), `it's "$(>`+paste.Marker+`)"`)
-	for flags, file := range map[string]string{"": "sidecar.yaml", "--no-sidecar": "node.yaml", "--kubernetes --image slim-cp": "secret.yaml"} {
+	for flags, file := range map[string]string{
+		"": "sidecar.yaml", "--no-sidecar": "node.yaml", "--kubernetes --image slim-cp": "secret.yaml",
+	} {
 		var printed struct {
 			Commands      []string
 			ChartCommands []string `json:"chart_commands"`

@@ -78,8 +78,8 @@ func (v *inventory) apply(request Request, own handwrittenRoles) (inventoryChang
 	request.Operators = slices.DeleteFunc(slices.Clone(request.Operators), func(name string) bool {
 		isAdmin := slices.Contains(v.Operators, name) && (v.Roles == nil || v.Roles[name] == roleAdmin)
 		if isAdmin {
-			c.warnings = append(c.warnings,
-				fmt.Sprintf("%s is an administrator, and stays one: to lower the role, use %s first", name, shell.Command("--reader %s", name)))
+			c.warnings = append(c.warnings, fmt.Sprintf("%s is an administrator, and stays one: to lower the role, use %s first",
+				name, shell.Command("--reader %s", name)))
 		}
 		return isAdmin
 	})

@@ -21,7 +21,8 @@ func (d *directory) checkRoles(settings *yaml.Node, request Request, own handwri
 	if d.inventory.Roles == nil {
 		for _, name := range d.inventory.formerOperators() {
 			if own.lowestRole(name) == roleAdmin {
-				d.warnf("%s was removed by an older version, and is still an administrator: use %s again", name, shell.Command("--remove %s", name))
+				d.warnf("%s was removed by an older version, and is still an administrator: use %s again",
+					name, shell.Command("--remove %s", name))
 			}
 		}
 		return nil

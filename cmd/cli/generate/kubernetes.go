@@ -24,7 +24,8 @@ func kubernetesSteps(request clusterfiles.Request, result clusterfiles.Result) [
 	}
 	forward := nextStep{
 		`Reach it, for all commands and "slim-cp console"`,
-		[]string{shell.Command("kubectl port-forward --namespace %s statefulset/"+clusterfiles.Workload+" 50051 50052 50054 > /dev/null &", namespace)},
+		[]string{shell.Command("kubectl port-forward --namespace %s statefulset/%s 50051 50052 50054 > /dev/null &",
+			namespace, clusterfiles.Workload)},
 	}
 	if !result.IsNewCluster {
 		forward.text = "Stop the earlier port-forward, which does not outlast a restart of its pod, and start a new one"

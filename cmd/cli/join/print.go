@@ -72,7 +72,8 @@ func (j *groupJoin) serviceHint() string {
 	case j.Dir == site.ServiceDir:
 		return install + " and repeat this command as root.\n"
 	}
-	return install + ", rename that directory to " + site.ServiceDir + ",\nand repeat this command as root with --dir " + site.ServiceDir + ".\n"
+	return install + ", rename that directory to " + site.ServiceDir + ",\n" +
+		"and repeat this command as root with --dir " + site.ServiceDir + ".\n"
 }
 
 // startCommands returns the shell commands that start the site's node.
@@ -82,7 +83,8 @@ func (j *groupJoin) startCommands() []string {
 	case j.Kubernetes:
 		namespace := cmp.Or(j.namespace, "slim")
 		return []string{
-			shell.Command("helm template slim UPSTREAM_CHART --namespace %s --values %s > %s", namespace, path("values.yaml"), path("chart.yaml")),
+			shell.Command("helm template slim UPSTREAM_CHART --namespace %s --values %s > %s",
+				namespace, path("values.yaml"), path("chart.yaml")),
 			shell.Command("kubectl create namespace %s", namespace),
 			shell.Command("kubectl apply --namespace %s --kustomize %s", namespace, path("")),
 		}

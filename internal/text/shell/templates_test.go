@@ -39,7 +39,9 @@ func TestTemplatesAndScriptsPutNoTextIntoCommands(t *testing.T) {
 				continue
 			}
 			withNames++
-			others := slices.DeleteFunc(variable.FindAllString(line, -1), func(name string) bool { return slices.Contains(kubernetesNames, name) })
+			others := slices.DeleteFunc(variable.FindAllString(line, -1), func(name string) bool {
+				return slices.Contains(kubernetesNames, name)
+			})
 			if len(others) > 0 || !strings.Contains(path, "deploy/helm/") {
 				t.Errorf("%s:%d: a command takes a value that nothing quotes: %s", path, number+1, line)
 			}

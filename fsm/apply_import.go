@@ -34,11 +34,11 @@ func (a *applier) importDatabase(command *slimcppb.ImportDatabase) Result {
 		return Result{Err: fmt.Errorf("%w: %w", ErrInvalid, err)}
 	}
 	a.meta.ImportedDatabase = command.GetSha256()
+	ended := a.endedSecretsAt(a.commandTime())
 	for _, secret := range command.GetSecrets() {
-		if !a.HasAPISecret(secret.GetGroup()) {
-			a.secrets.set(secretFromProto(secret, a.index()))
-			a.changes.Secrets = true
-			a.endSecretEviction(secret.GetGroup())
+		isEnded := a.RemembersSecrets() && ended.has(secret)
+		if !a.HasAPISecret(secret.GetGroup()) && !isEnded {
+			a.storeSecret(secretFromProto(secret, a.index()))
 		}
 	}
 	for _, segment := range command.GetSegments() {

@@ -32,6 +32,13 @@ func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
 	if err := a.validateTemplateOutput(command.GetConfig(), command.GetRendered()); err != nil {
 		return Result{Err: err}
 	}
+	var secretChanges []secretChange
+	if a.RemembersSecrets() && command.GetConfig() != nil {
+		secretChanges = a.secretChangesOf(command.GetConfig())
+	}
+	if err := a.checkSecretChanges(secretChanges, a.commandTime()); err != nil {
+		return Result{Err: err}
+	}
 	if id := command.GetReplicaId(); id != "" {
 		// The fingerprint identifies the file that the replica has submitted (protocol T2).
 		if err := a.changeReplica(id, func(r *Replica) { r.Fingerprint = bytes.Clone(command.GetFingerprint()) }); err != nil {
@@ -56,6 +63,7 @@ func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
 	} else if !proto.Equal(before.GetTopology(), a.fleet.GetTopology()) || !sameSegments(rendered, a.rendered) {
 		a.onTopologyChanged() // other changes of the configuration affect no path
 	}
+	a.applySecretChanges(secretChanges)
 	a.updateSecretEvictions(before)
 	return Result{}
 }

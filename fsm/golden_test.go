@@ -206,6 +206,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenSecurity()
 	h.goldenSites()
 	h.goldenInvitations()
+	h.goldenEndedSecrets()
 	h.must(nameLimitCommand(100_000))
 	h.clock = h.clock.Add(-30 * time.Second)
 	h.must(setBackCommand(0))

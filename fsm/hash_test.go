@@ -48,6 +48,7 @@ func fill(t *testing.T, v reflect.Value) {
 	case v.Type() == reflect.TypeFor[slimcppb.GroupSecret](): // It contains its own type, once.
 		secret := v.Addr().Interface().(*slimcppb.GroupSecret)
 		secret.Group, secret.Secret, secret.KeyId, secret.Keep, secret.UntilUnixNanos = "x", []byte{3}, "x", true, 3
+		secret.Digest = []byte{3}
 		secret.Old = proto.CloneOf(secret)
 	case v.Kind() == reflect.Struct:
 		_, values := fields(v)
@@ -282,6 +283,13 @@ func TestEveryFieldIsHashed(t *testing.T) {
 			expectHashed(t, "invitations", func(invitation *slimcppb.Invitation) tables {
 				state := newTables()
 				state.invitations = []*slimcppb.Invitation{invitation}
+				return state
+			})
+		},
+		"pastSecrets": func() {
+			expectHashed(t, "pastSecrets", func(past *slimcppb.PastSecret) tables {
+				state := newTables()
+				state.pastSecrets = []*slimcppb.PastSecret{past}
 				return state
 			})
 		},

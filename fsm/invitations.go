@@ -100,7 +100,7 @@ func CheckOpen(invitation *slimcppb.Invitation, now time.Time) error {
 	case InvitationUsed:
 		return fmt.Errorf("%w has been used", ErrInvitation)
 	case invitationRevoked:
-		return fmt.Errorf("%w has been revoked", ErrInvitation)
+		return fmt.Errorf("%w has been revoked, or another one of its group has been used: ask for a new one", ErrInvitation)
 	case invitationVoid:
 		return fmt.Errorf("%w is void, since the cluster has been restored or recovered, or its clock set back", ErrInvitation)
 	}
@@ -154,14 +154,23 @@ func (a *applier) revoke(command *slimcppb.Revoke) Result {
 	return Result{}
 }
 
-// revokeInvitations revokes a group's open invitations, so that a removed or evicted group cannot
-// return with one of them.
+// revokeInvitations revokes a group's open invitations, so that none of them brings a removed or evicted
+// group back, or takes a group from the site that has joined.
 func (a *applier) revokeInvitations(group string) {
 	a.invitations = a.closeInvitations(invitationRevoked, func(invitation *slimcppb.Invitation) bool { return invitation.GetGroup() == group })
 }
 
-// redeem uses up an invitation and sets the group's secret. Of several sites with the same code only
-// the first succeeds, and that site may repeat the call.
+// CheckRedeemedSecret returns an error unless a site's secret is new. With one that the group has or had,
+// the machine that the site replaces could register too.
+func (t *tables) CheckRedeemedSecret(secret *slimcppb.GroupSecret, now time.Time) error {
+	if containsSecret(t.secretsOf(secret.GetGroup()).stored(), secret) || t.HasEnded(secret, now) {
+		return fmt.Errorf("%w needs a new secret, and this one has been used in the cluster", ErrInvitation)
+	}
+	return nil
+}
+
+// redeem uses up an invitation, closes the group's others, and sets the group's secret. Of several sites
+// with the same code only the first succeeds, and that site may repeat the call.
 func (a *applier) redeem(command *slimcppb.Redeem) Result {
 	used, secret := a.Invitation(InvitationID(command.GetCodeHash())), secretFromProto(command.GetSecret(), a.index())
 	if !bytes.Equal(used.GetCodeHash(), command.GetCodeHash()) || used.GetGroup() != secret.Group {
@@ -173,9 +182,15 @@ func (a *applier) redeem(command *slimcppb.Redeem) Result {
 	if err := cmp.Or(CheckOpen(used, a.commandTime()), a.MayInvite(secret.Group, used.GetReplace())); err != nil {
 		return Result{Err: err}
 	}
+	if err := a.CheckRedeemedSecret(command.GetSecret(), a.commandTime()); err != nil && a.RemembersSecrets() {
+		return Result{Err: err}
+	}
 	result := a.setSecret(secret, 0)
 	if result.Err == nil {
 		a.invitations = a.closeInvitations(InvitationUsed, func(invitation *slimcppb.Invitation) bool { return invitation == used })
+		if a.RemembersSecrets() {
+			a.revokeInvitations(secret.Group)
+		}
 		if a.meta.ActiveSchema >= replacementSchema {
 			// The eviction can end here, since the evicted machines' secret has just been replaced. An
 			// eviction revokes all open invitations, so this invitation was created after it.

@@ -454,6 +454,8 @@ type Secret struct {
 	Value []byte
 	KeyID string // id of the key that encrypts Value; empty for plaintext
 	Index uint64
+	// Digest is a hash of the value that is the same under every key. It is empty before schema 13.
+	Digest []byte
 	// Old is the previous secret, or nil. It must not be changed.
 	Old *slimcppb.GroupSecret
 }

@@ -275,5 +275,8 @@ func (s *Secret) record() *slimcppb.SecretRecord {
 }
 
 func secretFromProto(message *slimcppb.GroupSecret, index uint64) *Secret {
-	return &Secret{Group: message.GetGroup(), Value: message.GetSecret(), KeyID: message.GetKeyId(), Index: index, Old: message.GetOld()}
+	return &Secret{
+		Group: message.GetGroup(), Value: message.GetSecret(), KeyID: message.GetKeyId(), Digest: message.GetDigest(),
+		Index: index, Old: message.GetOld(),
+	}
 }

@@ -11,6 +11,57 @@ import (
 // This file decides which secrets the groups have after a restore (protocol X3). The sites have the
 // present secrets, and whoever has an older one was meant to be out, so the present ones stay.
 
+// dropEndedSecrets takes the secrets that have ended in the present state out of the snapshot t. A group
+// that loses its secret so gets the present one, if it has one.
+func (t *tables) dropEndedSecrets(present *View, options RestoreOptions) {
+	ended := present.endedSecretsAt(laterTime(present.Clock(), options.Now))
+	hasEnded := func(secret *slimcppb.GroupSecret) bool {
+		if secret == nil || secret.GetKeyId() == redactedKeyID || !present.RemembersSecrets() {
+			return false
+		}
+		// A snapshot of an older schema has no digests. importSecrets reports a secret that cannot be converted.
+		if len(secret.GetDigest()) == 0 && len(present.pastSecrets) > 0 && options.Secrets != nil {
+			if converted, err := options.Secrets(present, secret); err == nil && ended.has(converted) {
+				return true
+			}
+		}
+		return ended.has(secret)
+	}
+	for _, group := range t.SecretGroups() {
+		switch secret := t.secretsOf(group).effective(); {
+		case hasEnded(secret):
+			t.replaceSecrets(group, present.secretsOf(group).effective())
+		case hasEnded(secret.GetOld()):
+			secret.Old = nil
+			if own, ok := t.secrets.get(&Secret{Group: group}); ok {
+				own.Old = nil // No view shares the records of a file that has just been read.
+			}
+		}
+	}
+}
+
+// replaceSecrets gives a group of the snapshot t only this secret, or none if it is nil.
+func (t *tables) replaceSecrets(group string, secret *slimcppb.GroupSecret) {
+	t.secrets.delete(&Secret{Group: group})
+	t.fleet.Secrets = slices.DeleteFunc(t.fleet.Secrets, func(entry *slimcppb.GroupSecret) bool { return entry.GetGroup() == group })
+	if secret != nil {
+		t.secrets.set(secretFromProto(secret, t.meta.Index))
+	}
+}
+
+// mergePastSecrets gives the merged snapshot t the past secrets of both states. A present secret that the
+// restore takes away is only suspended, so that the restore of a wrong file can be undone.
+func (t *tables) mergePastSecrets(present *View) {
+	merged := *t
+	merged.meta, merged.pastSecrets = present.meta, slices.Concat(t.pastSecrets, present.pastSecrets)
+	var changes []secretChange
+	for _, group := range append(withoutGroups(present.SecretGroups(), t.SecretGroups()), t.SecretGroups()...) {
+		changes = append(changes, secretChange{group: group, before: present.secretsOf(group), after: t.secretsOf(group), suspends: true})
+	}
+	merged.recordSecretChanges(changes...)
+	t.pastSecrets = boundPastSecrets(merged.pastSecrets)
+}
+
 // groupsKeepingSecret returns the groups whose present secret outlasts the restore of the snapshot t. A
 // secret that may have come with the restore of a wrong file does so only if a node has proved it.
 func (t *tables) groupsKeepingSecret(present *tables) []string {
@@ -46,9 +97,8 @@ func (t *tables) mergeSecrets(present *View, convert SecretImporter) error {
 	isKept := func(group string) bool { _, found := slices.BinarySearch(kept, group); return found }
 	outdated := withoutGroups(t.SecretGroups(), t.groupsWithUnknownSecret(&present.tables))
 	for _, group := range outdated {
-		t.secrets.delete(&Secret{Group: group})
+		t.replaceSecrets(group, nil)
 	}
-	t.fleet.Secrets = slices.DeleteFunc(t.fleet.Secrets, func(secret *slimcppb.GroupSecret) bool { return slices.Contains(outdated, secret.GetGroup()) })
 	if err := t.importSecrets(present, convert); err != nil {
 		return err
 	}
@@ -70,7 +120,7 @@ func (t *tables) groupsWithOtherSecret(present *View, convert SecretImporter) (g
 	for _, group := range present.SecretGroups() {
 		active, _ := present.Secret(group)
 		merged, _ := t.Secret(group)
-		if bytes.Equal(active.Value, merged.Value) {
+		if SameSecret(active.Proto(), merged.Proto()) {
 			continue
 		}
 		if convert != nil { // Equal secrets have equal ciphertexts only under the same key.

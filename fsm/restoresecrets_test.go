@@ -38,9 +38,8 @@ func TestARestoreKeepsThePresentSecrets(t *testing.T) {
 			setFirst(h, secretOfLetter("a", "1"))
 			file := snapshotBytes(t, h.store)
 			setSecond(h, secretOfLetter("a", "2"))
-			want := h.letterOfSecret("a") // A secret of the API hides that of the file.
 			info := h.restore(file)
-			equal(t, first+", then "+second, h.letterOfSecret("a"), want)
+			equal(t, first+", then "+second, h.letterOfSecret("a"), "2")
 			equal(t, "warnings", strings.Join(info.RestoreWarnings(), ""), "")
 		}
 	}

@@ -1,7 +1,7 @@
 package fsm
 
 // SchemaVersion is the newest schema of commands that this binary supports.
-const SchemaVersion = 12
+const SchemaVersion = 13
 
 // OldestServedSchema is the oldest schema under which this binary serves. It is the SchemaVersion of the
 // previous release. A replica raises an older one before it accepts nodes or changes, so code outside
@@ -12,6 +12,10 @@ const OldestServedSchema = 12
 func (t *tables) HasOldSchema() bool {
 	return t.meta.ClusterID != "" && t.meta.ActiveSchema < OldestServedSchema
 }
+
+// endedSecretSchema is the first schema in which the state remembers ended secrets, a changed secret of the
+// fleet configuration replaces that of a command, and a redeemed invitation closes its group's others.
+const endedSecretSchema = 13
 
 // lineageSchema is the first schema in which the state has a lineage.
 const lineageSchema = 12

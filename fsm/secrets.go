@@ -20,7 +20,7 @@ const redactedKeyID = "redacted"
 var ErrSecretUnusable = errors.New("snapshot has a secret that this cluster cannot use")
 
 // Secret returns the registration secret of a group. A secret that was set through the API takes
-// precedence over one in the fleet configuration.
+// precedence over one in the fleet configuration, until that one changes.
 func (t *tables) Secret(group string) (Secret, bool) {
 	if secret, ok := t.secrets.get(&Secret{Group: group}); ok {
 		return *secret, true
@@ -98,31 +98,41 @@ func (t *tables) countSecrets() (counts []RecordCount) {
 
 // Proto returns the secret as commands carry it.
 func (s *Secret) Proto() *slimcppb.GroupSecret {
-	return &slimcppb.GroupSecret{Group: s.Group, Secret: s.Value, KeyId: s.KeyID, Old: s.Old}
+	return &slimcppb.GroupSecret{Group: s.Group, Secret: s.Value, KeyId: s.KeyID, Digest: s.Digest, Old: s.Old}
 }
 
-// encryptSecrets replaces stored secrets by their newly encrypted form. Each keeps the log index at
-// which it was set, so that registrations in flight that were verified against it stay valid.
+// encryptSecrets replaces stored secrets by their newly encrypted form, or one with a digest. Each keeps the
+// log index at which it was set, so that registrations in flight that were verified against it stay valid.
 func (a *applier) encryptSecrets(command *slimcppb.EncryptSecrets) Result {
 	ofFile := map[string]*slimcppb.GroupSecret{}
 	for _, change := range command.GetSecrets() {
 		secret := change.GetSecret()
 		stored, ok := a.secrets.get(&Secret{Group: secret.GetGroup()})
 		switch {
-		case secret.GetKeyId() == "":
+		case secret.GetKeyId() == "" && len(secret.GetDigest()) == 0:
 		case change.GetOfFile() && change.GetIndex() == a.meta.FleetRevision:
 			ofFile[secret.GetGroup()] = secret
 		case !change.GetOfFile() && ok && change.GetIndex() == stored.Index:
 			a.secrets.set(secretFromProto(secret, stored.Index))
+			a.recordDroppedOld(stored.Proto(), secret)
 		}
 	}
 	a.fleet = proto.CloneOf(a.fleet) // older views share the fleet configuration
 	for i, secret := range a.fleet.GetSecrets() {
 		if changed, ok := ofFile[secret.GetGroup()]; ok {
 			a.fleet.Secrets[i] = changed
+			a.recordDroppedOld(secret, changed)
 		}
 	}
 	return Result{}
+}
+
+// recordDroppedOld remembers an old secret that was not encrypted again, since its key is lost.
+func (a *applier) recordDroppedOld(before, after *slimcppb.GroupSecret) {
+	if old := before.GetOld(); old != nil && after.GetOld() == nil {
+		group := before.GetGroup()
+		a.recordSecretChanges(secretChange{group: group, before: groupSecrets{ofCommand: old}, after: a.secretsOf(group)})
+	}
 }
 
 // mapSecrets replaces every secret by the result of replace. It copies the table and the fleet
@@ -147,7 +157,7 @@ func (s *Snapshot) Backup() *Snapshot {
 }
 
 // Redacted returns a backup without the values of secrets. It also omits every hash with which somebody
-// could test a guessed secret: those of tokens, sessions, requests and configuration files.
+// could test a guessed secret: those of past secrets, tokens, sessions, requests and configuration files.
 func (s *Snapshot) Redacted() *Snapshot {
 	redacted, empty := s.Backup(), newTables()
 	t := &redacted.tables
@@ -155,7 +165,7 @@ func (s *Snapshot) Redacted() *Snapshot {
 		return &slimcppb.GroupSecret{Group: secret.GetGroup(), KeyId: redactedKeyID}
 	})
 	t.tokens, t.requestOrder, t.replicas = empty.tokens, empty.requestOrder, empty.replicas
-	t.nodes = empty.nodes
+	t.nodes, t.pastSecrets = empty.nodes, nil
 	for node := range s.tables.Nodes() {
 		without := *node
 		without.Sessions, without.LastSession.Credential = slices.Clone(node.Sessions), ""

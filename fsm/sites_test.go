@@ -127,9 +127,9 @@ func TestGroupWithoutItsLastSecretIsEvictedUntilItGetsAnother(t *testing.T) {
 	h.fileWith(SharedSecret, "b")
 	h.expectOut(name)
 	h.must(setSecretCommand("a", "n", 0))
-	h.fileWith(SharedSecret, "a", "b")
-	h.fileWith(SharedSecret, "b") // The command's secret is left.
-	if h.view().Evicted("a", "1") {
+	h.must(setSecretCommand("b", "n", 0))
+	h.fileWith(SharedSecret) // The commands' secrets are left.
+	if h.view().Evicted("a", "1") || h.view().Evicted("b", "1") {
 		t.Error("a group with a secret is evicted")
 	}
 }
@@ -297,7 +297,7 @@ func TestNewSecretEndsNoEvictionByCommand(t *testing.T) {
 	h.fileWith(SharedSecret, "a", "b")
 	h.must(evictCommand("a", ""))
 	h.fileWith(SharedSecret, "b")
-	h.fileWith(SharedSecret, "a", "b")
+	secretSetters["file"](h, letterSecret("a", "n"))
 	h.expectOut(name)
 }
 

@@ -74,6 +74,7 @@ func (v *validator) validateState() {
 	v.validateEvictions()
 	v.validateLockouts()
 	v.validateInvitations()
+	v.validatePastSecrets()
 	v.validateLinks()
 	v.validateNames()
 	v.validateOtherRecords()

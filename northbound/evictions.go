@@ -46,7 +46,11 @@ func (s *Service) Evict(ctx context.Context, request *slimcppb.EvictRequest) (*s
 	response := &slimcppb.SiteChange{}
 	group, node, m := parseEvictionTarget("evict", request.GetGroup(), request.GetNodeId())
 	m.command = &slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: group, Node: node}}}
+	var revoked revocation
 	m.validate = func(view *fsm.View) error {
+		if node == "" { // A single node has no key of its own, which a hub could refuse.
+			revoked = revocation{view, []string{group}}
+		}
 		response.Notes = evictionWarnings(view, group, node)
 		switch {
 		case request.GetForce(), view.Evicted(group, node):
@@ -63,7 +67,11 @@ func (s *Service) Evict(ctx context.Context, request *slimcppb.EvictRequest) (*s
 		eviction, evicted := view.Eviction(group, node)
 		return evicted && !eviction.UntilSecret && (node != "" || !s.hasOpenInvitation(view, group))
 	}
-	return response, s.mutateAdmission(ctx, m)
+	if err := s.mutateAdmission(ctx, m); err != nil {
+		return nil, err
+	}
+	response.MissedBy = s.hubsMissing(ctx, revoked)
+	return response, nil
 }
 
 // evictionWarnings returns warnings about the side effects of an eviction, and about what it does not prevent.
@@ -92,10 +100,9 @@ func cutOffNodeWarnings(view *fsm.View, group, local string) (notes []string) {
 	}
 	// A cut-off hub still accepts an evicted group's mTLS key, even while the two have no link. This
 	// applies only to groups: a single node has no key of its own.
-	for node := range view.Nodes() {
-		cutOffHub := sidecarAcceptsLinks(node) && diagnose.IsCutOff(node)
-		if cutOffHub && local == "" && node.Group != group && view.Allowed(node.Group, group) {
-			note(node, "admits the key of", group)
+	for _, hub := range (revocation{view, []string{group}}).hubs() {
+		if local == "" && diagnose.IsCutOff(hub) {
+			note(hub, "admits the key of", group)
 		}
 	}
 	for link := range view.Links() {

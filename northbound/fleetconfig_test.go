@@ -46,6 +46,8 @@ func TestApplyFleetConfig(t *testing.T) {
 			t.Errorf("%v, %v, want changed: %v at index %d", answer, err, changed, f.index)
 		}
 	}
+	stored, _ := f.view().Secret("a")
+	wanted.Secrets[0].Digest = stored.Digest
 	if len(proposed.commands) != 1 || !proto.Equal(f.view().Fleet(), wanted) {
 		t.Errorf("%d commands, the active document is %v", len(proposed.commands), f.view().Fleet())
 	}

@@ -95,11 +95,13 @@ func TestAFileWhoseSecretCutsANodeOffNeedsForce(t *testing.T) {
 	f.wantRefusal(t, operator.apply(t, config, true))
 }
 
-func TestAFilesSecretThatACommandsSecretHidesNeedsNoForce(t *testing.T) {
+func TestAFilesSecretThatACommandsSecretHidesNeedsForceOnlyIfItChanges(t *testing.T) {
 	f := fleetWithSecret(t)
 	f.do(&slimcppb.AddGroup{Secret: secretOf("a", goodSecret+"command")})
 	f.registerWithSecret("a", "1", goodSecret+"command")
 	config := &slimcppb.FleetConfig{RegistrationAuth: fsm.SharedSecret, Secrets: []*slimcppb.GroupSecret{secretOf("a", goodSecret+"new")}}
+	f.wantRefusal(t, f.operator(t).apply(t, config, false), "--force", "node a/1")
+	config.Secrets[0], config.Graces = secretOf("a", goodSecret), &slimcppb.Graces{DepartureMs: 5}
 	f.wantRefusal(t, f.operator(t).apply(t, config, false))
 }
 

@@ -54,10 +54,9 @@ func revocationText(ids []string) string {
 // revocationLosses returns the destructive effect of the secrets in a fleet configuration, if they have one.
 func (s *Service) revocationLosses(view *fsm.View, wanted *slimcppb.FleetConfig) []string {
 	var ids []string
+	next := view.SecretsUnder(wanted)
 	for _, secret := range wanted.GetSecrets() {
-		if !view.HasAPISecret(secret.GetGroup()) { // A command's secret hides that of the file.
-			ids = append(ids, s.nodesLosingSecret(view, secret)...)
-		}
+		ids = append(ids, s.nodesLosingSecret(view, next[secret.GetGroup()])...)
 	}
 	if len(ids) == 0 {
 		return nil
@@ -65,17 +64,22 @@ func (s *Service) revocationLosses(view *fsm.View, wanted *slimcppb.FleetConfig)
 	return []string{revocationText(ids) + " (to change a secret without a loss, write [NEW, keep] once all nodes have the present one)"}
 }
 
+// secretAfter returns a command's secret together with the old one, which stays valid for keepOld.
+func (s *Service) secretAfter(view *fsm.View, secret *slimcppb.GroupSecret, keepOld time.Duration) *slimcppb.GroupSecret {
+	next, now := proto.CloneOf(secret), s.now()
+	next.Old = view.OldSecretAfter(next, now, now.Add(keepOld))
+	return next
+}
+
 // checkNoNodeLosesSecret refuses a command's secret that would cut a node off. The previous secret stays
 // valid for keepOld.
 func (s *Service) checkNoNodeLosesSecret(view *fsm.View, secret *slimcppb.GroupSecret, keepOld time.Duration) error {
-	next, now := proto.CloneOf(secret), s.now()
-	next.Old = view.OldSecretAfter(next.GetGroup(), next.GetSecret(), now, now.Add(keepOld))
-	ids := s.nodesLosingSecret(view, next)
+	ids := s.nodesLosingSecret(view, s.secretAfter(view, secret, keepOld))
 	if len(ids) == 0 {
 		return nil
 	}
 	way := "to change the secret without a loss, give --keep-old"
-	if present, _ := view.Secret(secret.GetGroup()); keepOld > 0 || keyring.HasValidOld(present.Proto(), now) {
+	if present, _ := view.Secret(secret.GetGroup()); keepOld > 0 || keyring.HasValidOld(present.Proto(), s.now()) {
 		way = "those nodes still use the old secret, which this ends: give them the present one first"
 	}
 	return errorWithText(errNeedsForce, "%s: %s; to lock out whoever has it, give --force", revocationText(ids), way)

@@ -62,15 +62,7 @@ func groupsWithGivenSecret(fleet *slimcppb.FleetConfig) (groups []string) {
 // groupsBySecret returns the sorted groups that have each secret. It leaves out old secrets, which are
 // being replaced already.
 func (s *Service) groupsBySecret(view *fsm.View, fleet *slimcppb.FleetConfig) map[string][]string {
-	stored := map[string]*slimcppb.GroupSecret{}
-	for _, secret := range fleet.GetSecrets() {
-		stored[secret.GetGroup()] = secret
-	}
-	for secret, ofFile := range view.Secrets() {
-		if !ofFile { // A secret set by a command overrides the file's.
-			stored[secret.Group] = secret.Proto()
-		}
-	}
+	stored := view.SecretsUnder(fleet)
 	holders := map[string][]string{}
 	for _, group := range slices.Sorted(maps.Keys(stored)) {
 		if value, err := s.keyring.Decrypt(stored[group]); err == nil { // a missing encryption key has a warning of its own

@@ -58,9 +58,10 @@ func TestBadCredentialsWithoutALeader(t *testing.T) {
 // turnAway has a node answered without a leader and refused by one afterwards.
 func (r *rig) turnAway(group, id string) {
 	r.t.Helper()
-	r.require(map[string]string{group: secretOfA})
+	const removed = secretOfA + "-removed"
+	r.require(map[string]string{group: removed})
 	r.replica.setLeader(false)
-	n, success := r.ask(proven(group, id, token(r.t, secretOfA, group, id, 0)))
+	n, success := r.ask(proven(group, id, token(r.t, removed, group, id, 0)))
 	if !success {
 		r.t.Fatal("refused without a leader")
 	}

@@ -1,15 +1,16 @@
 package keyring
 
 import (
-	"bytes"
-	"cmp"
 	"crypto/hmac"
+	"crypto/sha256"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -57,6 +58,21 @@ func (k Keyring) Encrypt(view *fsm.View, group string, value []byte) (*slimcppb.
 }
 
 func (k Keyring) toStoredForm(view *fsm.View, group string, value []byte) (*slimcppb.GroupSecret, error) {
+	secret, err := k.encryptWithSharedKey(view, group, value)
+	if err == nil && view.RemembersSecrets() {
+		secret.Digest = digest(value)
+	}
+	return secret, err
+}
+
+// digest returns the hash by which the state recognises a secret that has ended (protocol A14). It depends
+// on no key, so it outlasts them all. As a node's token does, it ignores what an editor may add.
+func digest(value []byte) []byte {
+	sum := sha256.Sum256([]byte("slim-cp digest " + input.BareSecret(value)))
+	return sum[:fsm.SecretDigestBytes]
+}
+
+func (k Keyring) encryptWithSharedKey(view *fsm.View, group string, value []byte) (*slimcppb.GroupSecret, error) {
 	if len(k.keys) == 0 {
 		for _, replica := range k.otherReplicas(view) {
 			if len(replica.EncryptionKeys) > 0 {
@@ -94,40 +110,57 @@ func (k Keyring) Import(view *fsm.View, secret *slimcppb.GroupSecret) (*slimcppb
 
 // EncryptFleet returns a fleet configuration with its secrets in the form in which they are proposed. A
 // secret that is already active keeps its stored form, so that the result can be compared with the
-// active configuration.
+// active configuration. Besides ErrNoKey and fsm.ErrInvalid, the errors are those of CheckFileSecrets.
 //
-// A secret that is given as "keep" needs no key. It stands for the secret in the active configuration,
-// or else the one that was set through the API. In the place of the old secret, "keep" stands for the
-// secret that the new one replaces: if A is active, [B, keep] gives B and A, also when it is applied
-// twice.
+// A secret that is given as "keep" needs no key. It stands for the secret that the group has. In the place
+// of the old secret, "keep" stands for the secret that the new one replaces: if A is active, [B, keep]
+// gives B and A, also when it is applied twice.
 func (k Keyring) EncryptFleet(view *fsm.View, plain *slimcppb.FleetConfig) (*slimcppb.FleetConfig, error) {
 	active := map[string]*slimcppb.GroupSecret{}
 	for _, secret := range view.Fleet().GetSecrets() {
 		active[secret.GetGroup()] = secret
 	}
-	fleet := proto.CloneOf(plain)
-	for i, secret := range plain.GetSecrets() {
-		stored := active[secret.GetGroup()]
-		if secret.GetKeep() {
-			set, ok := view.Secret(secret.GetGroup())
-			if !ok {
-				return nil, fmt.Errorf("%w: group %q has no secret to keep: write its secret in place of \"keep\"", fsm.ErrInvalid, secret.GetGroup())
+	fleet, present := proto.CloneOf(plain), view.SecretsUnder(view.Fleet())
+	for i, wanted := range plain.GetSecrets() {
+		group := wanted.GetGroup()
+		if wanted.GetKeep() && present[group] == nil {
+			return nil, fmt.Errorf("%w: group %q has no secret to keep: write its secret in place of \"keep\"", fsm.ErrInvalid, group)
+		}
+		// An entry that can be read as the active one stays so, even if a command's secret hides it.
+		entry, err := k.storedEntry(view, wanted, active[group])
+		if err != nil || active[group] == nil || !fsm.SameEntry(entry, active[group]) {
+			if entry, err = k.storedEntry(view, wanted, withoutExpiredOld(present[group], view.Clock())); err != nil {
+				return nil, err
 			}
-			stored = cmp.Or(stored, set.Proto())
 		}
-		next, err := k.storedForm(view, secret, stored)
-		if err == nil && secret.GetOld() != nil {
-			if bytes.Equal(next.GetSecret(), stored.GetSecret()) {
-				stored = stored.GetOld()
-			}
-			next.Old, err = k.storedForm(view, secret.GetOld(), stored)
-		}
-		if err != nil {
-			return nil, err
-		}
-		fleet.Secrets[i] = next
+		fleet.Secrets[i] = entry
+	}
+	if err := view.CheckFileSecrets(fleet, view.Clock()); err != nil {
+		return nil, err
 	}
 	return fleet, nil
+}
+
+func withoutExpiredOld(stored *slimcppb.GroupSecret, now time.Time) *slimcppb.GroupSecret {
+	if stored.GetOld() != nil && !HasValidOld(stored, now) {
+		stored = proto.CloneOf(stored)
+		stored.Old = nil
+	}
+	return stored
+}
+
+// storedEntry returns a file's secret and its old secret in the form in which they are proposed. "keep"
+// refers to stored, and the result is nil if there is nothing to keep.
+func (k Keyring) storedEntry(view *fsm.View, wanted, stored *slimcppb.GroupSecret) (*slimcppb.GroupSecret, error) {
+	entry, err := k.storedForm(view, wanted, stored)
+	if err != nil || entry == nil || wanted.GetOld() == nil {
+		return entry, err
+	}
+	if fsm.SameSecret(entry, stored) {
+		stored = stored.GetOld()
+	}
+	entry.Old, err = k.storedForm(view, wanted.GetOld(), stored)
+	return entry, err
 }
 
 // storedForm returns wanted, a secret from a configuration file, in the form in which it is proposed to
@@ -140,12 +173,18 @@ func (k Keyring) storedForm(view *fsm.View, wanted, stored *slimcppb.GroupSecret
 	if stored == nil {
 		return nil, nil
 	}
-	return &slimcppb.GroupSecret{Group: stored.GetGroup(), Secret: stored.GetSecret(), KeyId: stored.GetKeyId()}, nil
+	return &slimcppb.GroupSecret{
+		Group: stored.GetGroup(), Secret: stored.GetSecret(), KeyId: stored.GetKeyId(), Digest: stored.GetDigest(),
+	}, nil
 }
 
 // hasEncrypted reports whether a secret, and its old secret if any, is encrypted with this key.
 func (k key) hasEncrypted(secret fsm.Secret) bool {
 	return secret.KeyID == k.id && (secret.Old == nil || secret.Old.GetKeyId() == k.id)
+}
+
+func lacksDigest(secret fsm.Secret) bool {
+	return len(secret.Digest) == 0 || secret.Old != nil && len(secret.Old.GetDigest()) == 0
 }
 
 // Check returns ErrNoKey if this replica lacks the key of a secret that nodes register with.
@@ -206,18 +245,19 @@ func (k Keyring) Note(view *fsm.View) string {
 const maxRotationBytes = 64 << 10
 
 // Rotation returns a command that re-encrypts the next batch of secrets with the first key that all
-// replicas have, or nil if there is nothing to do.
+// replicas have, or nil if there is nothing to do. It also adds the digests that secrets from an older
+// schema lack.
 func (k Keyring) Rotation(view *fsm.View) *slimcppb.Command {
-	if len(k.keys) == 0 {
-		return nil
-	}
-	key, ok := k.firstSharedKey(view)
-	if !ok {
-		return nil
+	var key key // Without keys, its empty id stands for plaintext.
+	if len(k.keys) > 0 {
+		var isShared bool
+		if key, isShared = k.firstSharedKey(view); !isShared {
+			return nil
+		}
 	}
 	change, size := &slimcppb.EncryptSecrets{}, 0
 	for secret, ofFile := range view.Secrets() {
-		if key.hasEncrypted(secret) {
+		if key.hasEncrypted(secret) && !(view.RemembersSecrets() && lacksDigest(secret)) {
 			continue
 		}
 		encrypted, err := k.Import(view, secret.Proto())

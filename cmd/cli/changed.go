@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"cmp"
+
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
@@ -18,13 +21,17 @@ func submitAndPrint[Request, Response any](
 	if err != nil {
 		return err
 	}
-	var notes []string
+	var notes, missedBy []string
+	if revocation, ok := any(answer).(interface{ GetMissedBy() []string }); ok {
+		missedBy = revocation.GetMissedBy()
+	}
 	if noted, ok := any(answer).(interface{ GetNotes() []string }); ok {
 		notes = noted.GetNotes()
 	}
 	// The sentence is not abbreviated, since it quotes what the user has typed.
 	text := output.Printable(sentence) + unchangedRemark(c) + printer.DisplayText(command.OutOrStdout(), output.Indented("", notes))
-	return output.Write(command, text, printer.Format.Document(withChanged(c, any(answer).(proto.Message))), []string{name})
+	err = output.Write(command, text, printer.Format.Document(withChanged(c, any(answer).(proto.Message))), []string{name})
+	return cmp.Or(err, exit.IfHubsMissed(missedBy))
 }
 
 // withChanged returns a message with the key "changed" for its document, if a replica has reported that.

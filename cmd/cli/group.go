@@ -64,7 +64,8 @@ func addGroupCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 		return submitAndPrint(c, printer, command, "add group "+name, request, client.API.SetSecret, "Secret of group '"+name+"' set", name)
 	})
 	add.Flags().Var(&keepOld, "keep-old", "let the previous secret stay valid for this long, such as 24h")
-	add.Flags().BoolVar(&force, "force", false, "also end a secret that nodes use, and so their sessions and links")
+	add.Flags().BoolVar(&force, "force", false,
+		"also end a secret that nodes use, and so their sessions and links, or bring back one that has been ended")
 	return add
 }
 

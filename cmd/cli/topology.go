@@ -119,7 +119,7 @@ func (a *topologyApply) run(command *cobra.Command) error {
 	if !answer.GetChanged() {
 		text = "Fleet configuration is already active\n"
 	}
-	return a.printer.Message(command, text, withChanged(a.client, answer), a.file)
+	return cmp.Or(a.printer.Message(command, text, withChanged(a.client, answer), a.file), exit.IfHubsMissed(answer.GetMissedBy()))
 }
 
 // preview fetches what a fleet configuration would change, and prints it in a dry run.

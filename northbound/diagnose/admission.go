@@ -85,19 +85,10 @@ type admissionChecker struct {
 }
 
 func (c *checker) newAdmissionChecker(fleet *slimcppb.FleetConfig) admissionChecker {
-	a := admissionChecker{
+	return admissionChecker{
 		view: c.view, keys: c.keys, now: c.now, validities: map[[2]string]keyring.Validity{},
-		authKind: cmp.Or(fleet.GetRegistrationAuth(), fsm.NoAuth), secretByGroup: map[string]*slimcppb.GroupSecret{},
+		authKind: cmp.Or(fleet.GetRegistrationAuth(), fsm.NoAuth), secretByGroup: c.view.SecretsUnder(fleet),
 	}
-	for _, secret := range fleet.GetSecrets() {
-		a.secretByGroup[secret.GetGroup()] = secret
-	}
-	for secret, ofFile := range c.view.Secrets() {
-		if !ofFile {
-			a.secretByGroup[secret.Group] = secret.Proto()
-		}
-	}
-	return a
 }
 
 func (a admissionChecker) checkGroupCredentials(group string) (all Findings) {

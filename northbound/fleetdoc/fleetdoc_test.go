@@ -164,7 +164,8 @@ func TestFileGivesTheSameFleetConfiguration(t *testing.T) {
 		}
 	}
 	for field, set := range used {
-		if !set && field != "slimcp.v1.GroupSecret.until_unix_nanos" { // Only a command sets that.
+		isOfNoFile := field == "slimcp.v1.GroupSecret.until_unix_nanos" || field == "slimcp.v1.GroupSecret.digest"
+		if !set && !isOfNoFile {
 			t.Errorf("no fleet configuration had %s: add it to the generator and to keysOf", field)
 		}
 	}

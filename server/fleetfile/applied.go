@@ -57,7 +57,7 @@ func (p *Publisher) activeCameFromFile(view *fsm.View, file *slimcppb.FleetConfi
 		// Ignore a failed decryption: no file's hash matches then, and so no section is reset.
 		for ; secret != nil; secret = secret.GetOld() {
 			secret.Secret, _ = p.keys.Decrypt(secret)
-			secret.KeyId = ""
+			secret.KeyId, secret.Digest = "", nil
 		}
 	}
 	active := [][]byte{configFingerprint(plain)}

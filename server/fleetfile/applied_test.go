@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func TestFileWithoutTopologyLeavesWhatWasApplied(t *testing.T) {
@@ -83,6 +84,8 @@ func TestFileResetsWhatItDropsWhateverBecameOfItsSecrets(t *testing.T) {
 	s := newState(t)
 	s.boot("one", apiMode+limited)
 	s.removeGroup("a")
+	revive := &slimcppb.AddGroup{Secret: &slimcppb.GroupSecret{Group: "a", Secret: []byte(secret)}, MayRevive: true}
+	s.apply(&slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: revive}})
 	s.boot("one", apiMode)
 	s.wantActive(apiMode)
 

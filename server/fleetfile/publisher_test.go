@@ -71,7 +71,13 @@ func (s *replicatedState) topologyApply(yaml string) {
 
 func (s *replicatedState) wantActive(yaml string) {
 	s.t.Helper()
-	if active := s.store.View().Fleet(); !proto.Equal(active, fleetOf(s.t, yaml)) {
+	active := proto.CloneOf(s.store.View().Fleet())
+	for _, secret := range active.GetSecrets() {
+		for ; secret != nil; secret = secret.GetOld() {
+			secret.Digest = nil
+		}
+	}
+	if !proto.Equal(active, fleetOf(s.t, yaml)) {
 		s.t.Errorf("active is %v, want that of %s", active, yaml)
 	}
 }

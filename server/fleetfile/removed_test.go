@@ -1,6 +1,7 @@
 package fleetfile
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -39,28 +40,31 @@ func TestRemovedGroupDoesNotComeBackWithAnUnchangedFile(t *testing.T) {
 	}
 }
 
-// These say something of the group, and bring it back.
-func TestRemovedGroupComesBackWhenAskedFor(t *testing.T) {
-	for what, ask := range map[string]func(s *replicatedState, r *replica){
-		"the file changes": func(s *replicatedState, r *replica) {
-			r.file = waiting
-			r.Reload(s.t.Context())
-		},
-		"the file is applied": func(s *replicatedState, _ *replica) { s.topologyApply(apiMode) },
-		"an operator adds it": func(s *replicatedState, _ *replica) {
-			s.apply(&slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: &slimcppb.AddGroup{
-				Secret: &slimcppb.GroupSecret{Group: "a", Secret: []byte(secret)},
-			}}})
-		},
-	} {
-		t.Run(what, func(t *testing.T) {
-			s := newState(t)
-			r := s.boot("one", apiMode)
-			s.removeGroup("a")
-			ask(s, r)
-			if _, ok := s.store.View().Secret("a"); !ok {
-				t.Error("the nodes of the group cannot register")
-			}
-		})
+// A file that changes for another reason waits, also over a restart, until the group's secret is gone from it.
+func TestRemovedGroupDoesNotComeBackWithAChangedFile(t *testing.T) {
+	s := newState(t)
+	r := s.boot("one", apiMode)
+	s.removeGroup("a")
+	r.file = waiting
+	r.Reload(t.Context())
+	for _, replica := range []*replica{r, s.boot("one", waiting)} {
+		if note := replica.Note(); !strings.HasPrefix(note, "pending") || !strings.Contains(note, "group a") {
+			t.Errorf("the note is %q", note)
+		}
+	}
+	s.wantActive(onlyB)
+	r.file = onlyB + "\nsessions: {failover_grace: 2s}"
+	r.Reload(t.Context())
+	s.wantActive(r.file)
+}
+
+func TestRemovedGroupComesBackWithANewSecretInTheFile(t *testing.T) {
+	s := newState(t)
+	r := s.boot("one", apiMode)
+	s.removeGroup("a")
+	r.file = strings.Replace(apiMode, secret, secret+"-new", 1)
+	r.Reload(t.Context())
+	if _, ok := s.store.View().Secret("a"); !ok {
+		t.Error("the nodes of the group cannot register")
 	}
 }

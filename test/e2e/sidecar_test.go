@@ -290,7 +290,7 @@ func TestSidecarKeepsTheStreamThroughASlipAndNotThroughAnEviction(t *testing.T) 
 	}
 
 	rewrite(t, secret, sidecarSecret)
-	r.MustOperate(t, "group", "add", "a", sidecarSecret)
+	r.MustOperate(t, "group", "add", "a", sidecarSecret, "--force")
 	r.MustOperate(t, "link", "add", "a", "b")
 	waitLinks(t, network, 1)
 	if log := a.sidecar.Text(process.Stderr); strings.Contains(strings.ToLower(log), sidecarSecret) || a.GaveUp() != nil {

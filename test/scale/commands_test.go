@@ -33,7 +33,7 @@ var (
 		"explain link hub-a site-1", "explain route org/site-2/app-1 site-1", "snapshot save state.snapshot",
 	}
 	changes = [][2]string{
-		{"group add spare " + secretOf("spare"), "group remove spare"},
+		{"group add spare " + secretOf("spare") + " --force", "group remove spare"},
 		{"node evict spare/node --force", "node allow spare/node"},
 	}
 	pages = []string{

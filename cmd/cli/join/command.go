@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/userfile"
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
@@ -87,7 +88,7 @@ func NewCommand(newContext func(*cobra.Command) (context.Context, context.Cancel
 				return err
 			}
 			j.printProxyNote(command)
-			return j.print(command)
+			return cmp.Or(j.print(command), exit.IfHubsMissed(j.response.GetMissedBy()))
 		},
 	}
 	flags := command.Flags()

@@ -1616,8 +1616,10 @@ type ApplyFleetConfigResponse struct {
 	Changed bool   `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
 	Index   uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	// What changed, in plain words, one fact per line.
-	Changes       []string     `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
-	Keys          []*KeyChange `protobuf:"bytes,4,rep,name=keys,proto3" json:"keys,omitempty"`
+	Changes []string     `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
+	Keys    []*KeyChange `protobuf:"bytes,4,rep,name=keys,proto3" json:"keys,omitempty"`
+	// The ids of the hubs that have missed the end of a secret, and still admit it.
+	MissedBy      []string `protobuf:"bytes,10,rep,name=missed_by,json=missedBy,proto3" json:"missed_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1676,6 +1678,13 @@ func (x *ApplyFleetConfigResponse) GetChanges() []string {
 func (x *ApplyFleetConfigResponse) GetKeys() []*KeyChange {
 	if x != nil {
 		return x.Keys
+	}
+	return nil
+}
+
+func (x *ApplyFleetConfigResponse) GetMissedBy() []string {
+	if x != nil {
+		return x.MissedBy
 	}
 	return nil
 }
@@ -4001,12 +4010,14 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x17ApplyFleetConfigRequest\x12.\n" +
 	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x19\n" +
-	"\bif_index\x18\x03 \x01(\x04R\aifIndex\"\x8e\x01\n" +
+	"\bif_index\x18\x03 \x01(\x04R\aifIndex\"\xab\x01\n" +
 	"\x18ApplyFleetConfigResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x18\n" +
 	"\achanges\x18\x03 \x03(\tR\achanges\x12(\n" +
-	"\x04keys\x18\x04 \x03(\v2\x14.slimcp.v1.KeyChangeR\x04keys\"W\n" +
+	"\x04keys\x18\x04 \x03(\v2\x14.slimcp.v1.KeyChangeR\x04keys\x12\x1b\n" +
+	"\tmissed_by\x18\n" +
+	" \x03(\tR\bmissedBy\"W\n" +
 	"\tKeyChange\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1b\n" +
 	"\told_value\x18\x02 \x01(\tR\boldValue\x12\x1b\n" +

@@ -3629,6 +3629,7 @@ type AddGroup struct {
 	Secret        *GroupSecret           `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
 	AnyTopology   bool                   `protobuf:"varint,2,opt,name=any_topology,json=anyTopology,proto3" json:"any_topology,omitempty"`      // apply even if a file manages the topology. Schema 6.
 	KeepOldNanos  int64                  `protobuf:"varint,3,opt,name=keep_old_nanos,json=keepOldNanos,proto3" json:"keep_old_nanos,omitempty"` // how long the previous secret stays valid. Schema 6.
+	MayRevive     bool                   `protobuf:"varint,4,opt,name=may_revive,json=mayRevive,proto3" json:"may_revive,omitempty"`            // apply even if the secret has been ended. Schema 13.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3682,6 +3683,13 @@ func (x *AddGroup) GetKeepOldNanos() int64 {
 		return x.KeepOldNanos
 	}
 	return 0
+}
+
+func (x *AddGroup) GetMayRevive() bool {
+	if x != nil {
+		return x.MayRevive
+	}
+	return false
 }
 
 // RemoveGroup drops a group's secret and evicts its nodes (protocol D5).
@@ -5197,11 +5205,13 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"RemoveEdge\x12\x18\n" +
 	"\asegment\x18\x01 \x01(\tR\asegment\x12\x17\n" +
 	"\agroup_a\x18\x02 \x01(\tR\x06groupA\x12\x17\n" +
-	"\agroup_b\x18\x03 \x01(\tR\x06groupB\"\x83\x01\n" +
+	"\agroup_b\x18\x03 \x01(\tR\x06groupB\"\xa2\x01\n" +
 	"\bAddGroup\x12.\n" +
 	"\x06secret\x18\x01 \x01(\v2\x16.slimcp.v1.GroupSecretR\x06secret\x12!\n" +
 	"\fany_topology\x18\x02 \x01(\bR\vanyTopology\x12$\n" +
-	"\x0ekeep_old_nanos\x18\x03 \x01(\x03R\fkeepOldNanos\"F\n" +
+	"\x0ekeep_old_nanos\x18\x03 \x01(\x03R\fkeepOldNanos\x12\x1d\n" +
+	"\n" +
+	"may_revive\x18\x04 \x01(\bR\tmayRevive\"F\n" +
 	"\vRemoveGroup\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12!\n" +
 	"\fany_topology\x18\x02 \x01(\bR\vanyTopology\"1\n" +

@@ -26,7 +26,9 @@ const (
 type SiteChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What the caller should know, in plain words.
-	Notes         []string `protobuf:"bytes,1,rep,name=notes,proto3" json:"notes,omitempty"`
+	Notes []string `protobuf:"bytes,1,rep,name=notes,proto3" json:"notes,omitempty"`
+	// The ids of the hubs that have missed this revocation or eviction, and still admit the group.
+	MissedBy      []string `protobuf:"bytes,2,rep,name=missed_by,json=missedBy,proto3" json:"missed_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -68,13 +70,21 @@ func (x *SiteChange) GetNotes() []string {
 	return nil
 }
 
+func (x *SiteChange) GetMissedBy() []string {
+	if x != nil {
+		return x.MissedBy
+	}
+	return nil
+}
+
 type SetSecretRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Secret string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	// How long the previous secret stays valid; 0: it ends now.
 	KeepOldNanos int64 `protobuf:"varint,3,opt,name=keep_old_nanos,json=keepOldNanos,proto3" json:"keep_old_nanos,omitempty"`
-	// Without this, the call is refused if it would end a secret on which a node's session or links rest.
+	// Without this, the call is refused if it would end a secret on which a node's session or links rest,
+	// or bring back one that has been ended.
 	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -731,8 +741,10 @@ type RedeemResponse struct {
 	// True if the cluster sends sidecars the keys of their neighbours, so that a sidecar can accept
 	// links.
 	ListsNeighbours bool `protobuf:"varint,2,opt,name=lists_neighbours,json=listsNeighbours,proto3" json:"lists_neighbours,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The ids of the hubs that have missed the end of the group's previous secret, and still admit it.
+	MissedBy      []string `protobuf:"bytes,3,rep,name=missed_by,json=missedBy,proto3" json:"missed_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RedeemResponse) Reset() {
@@ -777,6 +789,13 @@ func (x *RedeemResponse) GetListsNeighbours() bool {
 		return x.ListsNeighbours
 	}
 	return false
+}
+
+func (x *RedeemResponse) GetMissedBy() []string {
+	if x != nil {
+		return x.MissedBy
+	}
+	return nil
 }
 
 // InvitationLine is the join token that "group invite" prints for the site, in encoded form. No RPC
@@ -853,10 +872,11 @@ var File_proto_slimcp_v1_site_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_site_proto_rawDesc = "" +
 	"\n" +
-	"\x1aproto/slimcp/v1/site.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"\"\n" +
+	"\x1aproto/slimcp/v1/site.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"?\n" +
 	"\n" +
 	"SiteChange\x12\x14\n" +
-	"\x05notes\x18\x01 \x03(\tR\x05notes\"|\n" +
+	"\x05notes\x18\x01 \x03(\tR\x05notes\x12\x1b\n" +
+	"\tmissed_by\x18\x02 \x03(\tR\bmissedBy\"|\n" +
 	"\x10SetSecretRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12$\n" +
@@ -900,10 +920,11 @@ const file_proto_slimcp_v1_site_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\";\n" +
 	"\rRedeemRequest\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\fR\x04code\x12\x16\n" +
-	"\x06secret\x18\x02 \x01(\tR\x06secret\"Q\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\"n\n" +
 	"\x0eRedeemResponse\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12)\n" +
-	"\x10lists_neighbours\x18\x02 \x01(\bR\x0flistsNeighbours\"z\n" +
+	"\x10lists_neighbours\x18\x02 \x01(\bR\x0flistsNeighbours\x12\x1b\n" +
+	"\tmissed_by\x18\x03 \x03(\tR\bmissedBy\"z\n" +
 	"\x0eInvitationLine\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\fR\x04code\x12\x1c\n" +

@@ -38,7 +38,7 @@ const (
 //
 // These calls also work when a file manages the topology. The changes then need the role admin.
 type SiteServiceClient interface {
-	// SetSecret sets a group's registration secret. It overrides a secret in the fleet configuration.
+	// SetSecret sets a group's registration secret. It overrides the fleet configuration's, until that changes.
 	SetSecret(ctx context.Context, in *SetSecretRequest, opts ...grpc.CallOption) (*SiteChange, error)
 	// RemoveSecret drops the secrets of a group, and evicts it until it gets another.
 	RemoveSecret(ctx context.Context, in *RemoveSecretRequest, opts ...grpc.CallOption) (*SiteChange, error)
@@ -172,7 +172,7 @@ func (c *siteServiceClient) Redeem(ctx context.Context, in *RedeemRequest, opts 
 //
 // These calls also work when a file manages the topology. The changes then need the role admin.
 type SiteServiceServer interface {
-	// SetSecret sets a group's registration secret. It overrides a secret in the fleet configuration.
+	// SetSecret sets a group's registration secret. It overrides the fleet configuration's, until that changes.
 	SetSecret(context.Context, *SetSecretRequest) (*SiteChange, error)
 	// RemoveSecret drops the secrets of a group, and evicts it until it gets another.
 	RemoveSecret(context.Context, *RemoveSecretRequest) (*SiteChange, error)

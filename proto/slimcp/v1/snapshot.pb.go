@@ -507,6 +507,7 @@ type StateRecord struct {
 	NameLimit             *NameLimit             `protobuf:"bytes,30,opt,name=name_limit,json=nameLimit,proto3" json:"name_limit,omitempty"`                     // Schema 6.
 	ForeignIndex          uint64                 `protobuf:"varint,32,opt,name=foreign_index,json=foreignIndex,proto3" json:"foreign_index,omitempty"`           // the index at the last restore of another cluster's snapshot. Schema 12.
 	Lineage               []*Leadership          `protobuf:"bytes,33,rep,name=lineage,proto3" json:"lineage,omitempty"`                                          // the oldest first. Schema 12.
+	PastSecrets           []*PastSecret          `protobuf:"bytes,34,rep,name=past_secrets,json=pastSecrets,proto3" json:"past_secrets,omitempty"`               // the oldest first. Schema 13.
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -639,6 +640,76 @@ func (x *StateRecord) GetLineage() []*Leadership {
 	return nil
 }
 
+func (x *StateRecord) GetPastSecrets() []*PastSecret {
+	if x != nil {
+		return x.PastSecrets
+	}
+	return nil
+}
+
+// PastSecret is a secret that a group no longer has (protocol A14).
+type PastSecret struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Digest []byte                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	// True if it went with a change of registration_auth or a restore. It may then come back, until the
+	// group's secret is set or removed.
+	Suspended     bool `protobuf:"varint,3,opt,name=suspended,proto3" json:"suspended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PastSecret) Reset() {
+	*x = PastSecret{}
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PastSecret) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PastSecret) ProtoMessage() {}
+
+func (x *PastSecret) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PastSecret.ProtoReflect.Descriptor instead.
+func (*PastSecret) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *PastSecret) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *PastSecret) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *PastSecret) GetSuspended() bool {
+	if x != nil {
+		return x.Suspended
+	}
+	return false
+}
+
 // Leadership is one term of one process as the leader, or its part after a restore.
 type Leadership struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -650,7 +721,7 @@ type Leadership struct {
 
 func (x *Leadership) Reset() {
 	*x = Leadership{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -662,7 +733,7 @@ func (x *Leadership) String() string {
 func (*Leadership) ProtoMessage() {}
 
 func (x *Leadership) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -675,7 +746,7 @@ func (x *Leadership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leadership.ProtoReflect.Descriptor instead.
 func (*Leadership) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Leadership) GetId() uint32 {
@@ -703,7 +774,7 @@ type MembershipKey struct {
 
 func (x *MembershipKey) Reset() {
 	*x = MembershipKey{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -715,7 +786,7 @@ func (x *MembershipKey) String() string {
 func (*MembershipKey) ProtoMessage() {}
 
 func (x *MembershipKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -728,7 +799,7 @@ func (x *MembershipKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipKey.ProtoReflect.Descriptor instead.
 func (*MembershipKey) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MembershipKey) GetIndex() uint64 {
@@ -757,7 +828,7 @@ type UnlinkedGroupRecord struct {
 
 func (x *UnlinkedGroupRecord) Reset() {
 	*x = UnlinkedGroupRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -769,7 +840,7 @@ func (x *UnlinkedGroupRecord) String() string {
 func (*UnlinkedGroupRecord) ProtoMessage() {}
 
 func (x *UnlinkedGroupRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -782,7 +853,7 @@ func (x *UnlinkedGroupRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlinkedGroupRecord.ProtoReflect.Descriptor instead.
 func (*UnlinkedGroupRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *UnlinkedGroupRecord) GetGroup() string {
@@ -833,7 +904,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +916,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +929,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NodeRecord) GetNodeId() string {
@@ -1065,7 +1136,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1077,7 +1148,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1090,7 +1161,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SessionRecord) GetSession() *SessionName {
@@ -1207,7 +1278,7 @@ type LostSession struct {
 
 func (x *LostSession) Reset() {
 	*x = LostSession{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1290,7 @@ func (x *LostSession) String() string {
 func (*LostSession) ProtoMessage() {}
 
 func (x *LostSession) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1303,7 @@ func (x *LostSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostSession.ProtoReflect.Descriptor instead.
 func (*LostSession) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LostSession) GetSession() *SessionName {
@@ -1304,7 +1375,7 @@ type EvictionRecord struct {
 
 func (x *EvictionRecord) Reset() {
 	*x = EvictionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1316,7 +1387,7 @@ func (x *EvictionRecord) String() string {
 func (*EvictionRecord) ProtoMessage() {}
 
 func (x *EvictionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1329,7 +1400,7 @@ func (x *EvictionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictionRecord.ProtoReflect.Descriptor instead.
 func (*EvictionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *EvictionRecord) GetGroup() string {
@@ -1371,7 +1442,7 @@ type EvictionCountRecord struct {
 
 func (x *EvictionCountRecord) Reset() {
 	*x = EvictionCountRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1383,7 +1454,7 @@ func (x *EvictionCountRecord) String() string {
 func (*EvictionCountRecord) ProtoMessage() {}
 
 func (x *EvictionCountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1396,7 +1467,7 @@ func (x *EvictionCountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictionCountRecord.ProtoReflect.Descriptor instead.
 func (*EvictionCountRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EvictionCountRecord) GetGroup() string {
@@ -1426,7 +1497,7 @@ type FailureRecord struct {
 
 func (x *FailureRecord) Reset() {
 	*x = FailureRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1438,7 +1509,7 @@ func (x *FailureRecord) String() string {
 func (*FailureRecord) ProtoMessage() {}
 
 func (x *FailureRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1451,7 +1522,7 @@ func (x *FailureRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureRecord.ProtoReflect.Descriptor instead.
 func (*FailureRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FailureRecord) GetLinkId() string {
@@ -1533,7 +1604,7 @@ type LinkRecord struct {
 
 func (x *LinkRecord) Reset() {
 	*x = LinkRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1545,7 +1616,7 @@ func (x *LinkRecord) String() string {
 func (*LinkRecord) ProtoMessage() {}
 
 func (x *LinkRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1558,7 +1629,7 @@ func (x *LinkRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRecord.ProtoReflect.Descriptor instead.
 func (*LinkRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LinkRecord) GetLinkId() string {
@@ -1829,7 +1900,7 @@ type NameRecord struct {
 
 func (x *NameRecord) Reset() {
 	*x = NameRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +1912,7 @@ func (x *NameRecord) String() string {
 func (*NameRecord) ProtoMessage() {}
 
 func (x *NameRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +1925,7 @@ func (x *NameRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameRecord.ProtoReflect.Descriptor instead.
 func (*NameRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NameRecord) GetName() *Name {
@@ -1916,7 +1987,7 @@ type AnnouncerRecord struct {
 
 func (x *AnnouncerRecord) Reset() {
 	*x = AnnouncerRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1928,7 +1999,7 @@ func (x *AnnouncerRecord) String() string {
 func (*AnnouncerRecord) ProtoMessage() {}
 
 func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1941,7 +2012,7 @@ func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnouncerRecord.ProtoReflect.Descriptor instead.
 func (*AnnouncerRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AnnouncerRecord) GetNodeId() string {
@@ -2023,7 +2094,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2106,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2119,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TombstoneRecord) GetName() *Name {
@@ -2117,7 +2188,7 @@ type EndedSessionRecord struct {
 
 func (x *EndedSessionRecord) Reset() {
 	*x = EndedSessionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2200,7 @@ func (x *EndedSessionRecord) String() string {
 func (*EndedSessionRecord) ProtoMessage() {}
 
 func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2213,7 @@ func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedSessionRecord.ProtoReflect.Descriptor instead.
 func (*EndedSessionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EndedSessionRecord) GetSession() *SessionName {
@@ -2170,7 +2241,7 @@ type SegmentRecord struct {
 
 func (x *SegmentRecord) Reset() {
 	*x = SegmentRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2182,7 +2253,7 @@ func (x *SegmentRecord) String() string {
 func (*SegmentRecord) ProtoMessage() {}
 
 func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2195,7 +2266,7 @@ func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRecord.ProtoReflect.Descriptor instead.
 func (*SegmentRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SegmentRecord) GetName() string {
@@ -2222,7 +2293,7 @@ type EdgeRecord struct {
 
 func (x *EdgeRecord) Reset() {
 	*x = EdgeRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2305,7 @@ func (x *EdgeRecord) String() string {
 func (*EdgeRecord) ProtoMessage() {}
 
 func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2318,7 @@ func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeRecord.ProtoReflect.Descriptor instead.
 func (*EdgeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EdgeRecord) GetGroupA() string {
@@ -2275,7 +2346,7 @@ type SecretRecord struct {
 
 func (x *SecretRecord) Reset() {
 	*x = SecretRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2358,7 @@ func (x *SecretRecord) String() string {
 func (*SecretRecord) ProtoMessage() {}
 
 func (x *SecretRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2371,7 @@ func (x *SecretRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretRecord.ProtoReflect.Descriptor instead.
 func (*SecretRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SecretRecord) GetSecret() *GroupSecret {
@@ -2329,7 +2400,7 @@ type TokenRecord struct {
 
 func (x *TokenRecord) Reset() {
 	*x = TokenRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2341,7 +2412,7 @@ func (x *TokenRecord) String() string {
 func (*TokenRecord) ProtoMessage() {}
 
 func (x *TokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2354,7 +2425,7 @@ func (x *TokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRecord.ProtoReflect.Descriptor instead.
 func (*TokenRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TokenRecord) GetHash() []byte {
@@ -2402,7 +2473,7 @@ type ReplicaRecord struct {
 
 func (x *ReplicaRecord) Reset() {
 	*x = ReplicaRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2485,7 @@ func (x *ReplicaRecord) String() string {
 func (*ReplicaRecord) ProtoMessage() {}
 
 func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2498,7 @@ func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaRecord.ProtoReflect.Descriptor instead.
 func (*ReplicaRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReplicaRecord) GetReplicaId() string {
@@ -2553,7 +2624,7 @@ type RequestRecord struct {
 
 func (x *RequestRecord) Reset() {
 	*x = RequestRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2565,7 +2636,7 @@ func (x *RequestRecord) String() string {
 func (*RequestRecord) ProtoMessage() {}
 
 func (x *RequestRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2578,7 +2649,7 @@ func (x *RequestRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestRecord.ProtoReflect.Descriptor instead.
 func (*RequestRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RequestRecord) GetRequestId() string {
@@ -2677,7 +2748,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x16\n" +
-	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\x8b\x05\n" +
+	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xc5\x05\n" +
 	"\vStateRecord\x12(\n" +
 	"\x10clock_unix_nanos\x18\x01 \x01(\x03R\x0eclockUnixNanos\x12\x1f\n" +
 	"\vleader_term\x18\x02 \x01(\x04R\n" +
@@ -2695,7 +2766,13 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"name_limit\x18\x1e \x01(\v2\x14.slimcp.v1.NameLimitR\tnameLimit\x12#\n" +
 	"\rforeign_index\x18  \x01(\x04R\fforeignIndex\x12/\n" +
-	"\alineage\x18! \x03(\v2\x15.slimcp.v1.LeadershipR\alineage\"=\n" +
+	"\alineage\x18! \x03(\v2\x15.slimcp.v1.LeadershipR\alineage\x128\n" +
+	"\fpast_secrets\x18\" \x03(\v2\x15.slimcp.v1.PastSecretR\vpastSecrets\"X\n" +
+	"\n" +
+	"PastSecret\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x1c\n" +
+	"\tsuspended\x18\x03 \x01(\bR\tsuspended\"=\n" +
 	"\n" +
 	"Leadership\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x1f\n" +
@@ -2922,98 +2999,100 @@ func file_proto_slimcp_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_snapshot_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotHeader)(nil),      // 0: slimcp.v1.SnapshotHeader
 	(*SnapshotRecord)(nil),      // 1: slimcp.v1.SnapshotRecord
 	(*SnapshotTrailer)(nil),     // 2: slimcp.v1.SnapshotTrailer
 	(*StateRecord)(nil),         // 3: slimcp.v1.StateRecord
-	(*Leadership)(nil),          // 4: slimcp.v1.Leadership
-	(*MembershipKey)(nil),       // 5: slimcp.v1.MembershipKey
-	(*UnlinkedGroupRecord)(nil), // 6: slimcp.v1.UnlinkedGroupRecord
-	(*NodeRecord)(nil),          // 7: slimcp.v1.NodeRecord
-	(*SessionRecord)(nil),       // 8: slimcp.v1.SessionRecord
-	(*LostSession)(nil),         // 9: slimcp.v1.LostSession
-	(*EvictionRecord)(nil),      // 10: slimcp.v1.EvictionRecord
-	(*EvictionCountRecord)(nil), // 11: slimcp.v1.EvictionCountRecord
-	(*FailureRecord)(nil),       // 12: slimcp.v1.FailureRecord
-	(*LinkRecord)(nil),          // 13: slimcp.v1.LinkRecord
-	(*NameRecord)(nil),          // 14: slimcp.v1.NameRecord
-	(*AnnouncerRecord)(nil),     // 15: slimcp.v1.AnnouncerRecord
-	(*TombstoneRecord)(nil),     // 16: slimcp.v1.TombstoneRecord
-	(*EndedSessionRecord)(nil),  // 17: slimcp.v1.EndedSessionRecord
-	(*SegmentRecord)(nil),       // 18: slimcp.v1.SegmentRecord
-	(*EdgeRecord)(nil),          // 19: slimcp.v1.EdgeRecord
-	(*SecretRecord)(nil),        // 20: slimcp.v1.SecretRecord
-	(*TokenRecord)(nil),         // 21: slimcp.v1.TokenRecord
-	(*ReplicaRecord)(nil),       // 22: slimcp.v1.ReplicaRecord
-	(*RequestRecord)(nil),       // 23: slimcp.v1.RequestRecord
-	(*FleetConfig)(nil),         // 24: slimcp.v1.FleetConfig
-	(*ChangeRecord)(nil),        // 25: slimcp.v1.ChangeRecord
-	(*RenderedSegments)(nil),    // 26: slimcp.v1.RenderedSegments
-	(*Lockout)(nil),             // 27: slimcp.v1.Lockout
-	(*Invitation)(nil),          // 28: slimcp.v1.Invitation
-	(*NameLimit)(nil),           // 29: slimcp.v1.NameLimit
-	(*ConnectionDetail)(nil),    // 30: slimcp.v1.ConnectionDetail
-	(*SiblingFaults)(nil),       // 31: slimcp.v1.SiblingFaults
-	(*RouteWait)(nil),           // 32: slimcp.v1.RouteWait
-	(AsideState)(0),             // 33: slimcp.v1.AsideState
-	(*SessionName)(nil),         // 34: slimcp.v1.SessionName
-	(LossReason)(0),             // 35: slimcp.v1.LossReason
-	(*Name)(nil),                // 36: slimcp.v1.Name
-	(AuthMethod)(0),             // 37: slimcp.v1.AuthMethod
-	(*FailedDial)(nil),          // 38: slimcp.v1.FailedDial
-	(*GroupSecret)(nil),         // 39: slimcp.v1.GroupSecret
+	(*PastSecret)(nil),          // 4: slimcp.v1.PastSecret
+	(*Leadership)(nil),          // 5: slimcp.v1.Leadership
+	(*MembershipKey)(nil),       // 6: slimcp.v1.MembershipKey
+	(*UnlinkedGroupRecord)(nil), // 7: slimcp.v1.UnlinkedGroupRecord
+	(*NodeRecord)(nil),          // 8: slimcp.v1.NodeRecord
+	(*SessionRecord)(nil),       // 9: slimcp.v1.SessionRecord
+	(*LostSession)(nil),         // 10: slimcp.v1.LostSession
+	(*EvictionRecord)(nil),      // 11: slimcp.v1.EvictionRecord
+	(*EvictionCountRecord)(nil), // 12: slimcp.v1.EvictionCountRecord
+	(*FailureRecord)(nil),       // 13: slimcp.v1.FailureRecord
+	(*LinkRecord)(nil),          // 14: slimcp.v1.LinkRecord
+	(*NameRecord)(nil),          // 15: slimcp.v1.NameRecord
+	(*AnnouncerRecord)(nil),     // 16: slimcp.v1.AnnouncerRecord
+	(*TombstoneRecord)(nil),     // 17: slimcp.v1.TombstoneRecord
+	(*EndedSessionRecord)(nil),  // 18: slimcp.v1.EndedSessionRecord
+	(*SegmentRecord)(nil),       // 19: slimcp.v1.SegmentRecord
+	(*EdgeRecord)(nil),          // 20: slimcp.v1.EdgeRecord
+	(*SecretRecord)(nil),        // 21: slimcp.v1.SecretRecord
+	(*TokenRecord)(nil),         // 22: slimcp.v1.TokenRecord
+	(*ReplicaRecord)(nil),       // 23: slimcp.v1.ReplicaRecord
+	(*RequestRecord)(nil),       // 24: slimcp.v1.RequestRecord
+	(*FleetConfig)(nil),         // 25: slimcp.v1.FleetConfig
+	(*ChangeRecord)(nil),        // 26: slimcp.v1.ChangeRecord
+	(*RenderedSegments)(nil),    // 27: slimcp.v1.RenderedSegments
+	(*Lockout)(nil),             // 28: slimcp.v1.Lockout
+	(*Invitation)(nil),          // 29: slimcp.v1.Invitation
+	(*NameLimit)(nil),           // 30: slimcp.v1.NameLimit
+	(*ConnectionDetail)(nil),    // 31: slimcp.v1.ConnectionDetail
+	(*SiblingFaults)(nil),       // 32: slimcp.v1.SiblingFaults
+	(*RouteWait)(nil),           // 33: slimcp.v1.RouteWait
+	(AsideState)(0),             // 34: slimcp.v1.AsideState
+	(*SessionName)(nil),         // 35: slimcp.v1.SessionName
+	(LossReason)(0),             // 36: slimcp.v1.LossReason
+	(*Name)(nil),                // 37: slimcp.v1.Name
+	(AuthMethod)(0),             // 38: slimcp.v1.AuthMethod
+	(*FailedDial)(nil),          // 39: slimcp.v1.FailedDial
+	(*GroupSecret)(nil),         // 40: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
-	24, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
-	7,  // 2: slimcp.v1.SnapshotRecord.node:type_name -> slimcp.v1.NodeRecord
-	13, // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
-	14, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
-	16, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
-	17, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
-	18, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
-	20, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
-	21, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
-	22, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
-	23, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
-	6,  // 12: slimcp.v1.SnapshotRecord.unlinked_group:type_name -> slimcp.v1.UnlinkedGroupRecord
-	25, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
-	10, // 14: slimcp.v1.SnapshotRecord.eviction:type_name -> slimcp.v1.EvictionRecord
-	11, // 15: slimcp.v1.SnapshotRecord.eviction_count:type_name -> slimcp.v1.EvictionCountRecord
-	26, // 16: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	5,  // 17: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
-	27, // 18: slimcp.v1.StateRecord.lockouts:type_name -> slimcp.v1.Lockout
-	28, // 19: slimcp.v1.StateRecord.invitations:type_name -> slimcp.v1.Invitation
-	29, // 20: slimcp.v1.StateRecord.name_limit:type_name -> slimcp.v1.NameLimit
-	4,  // 21: slimcp.v1.StateRecord.lineage:type_name -> slimcp.v1.Leadership
-	8,  // 22: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
-	9,  // 23: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
-	30, // 24: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	12, // 25: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
-	31, // 26: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
-	32, // 27: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
-	33, // 28: slimcp.v1.NodeRecord.aside_state:type_name -> slimcp.v1.AsideState
-	34, // 29: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
-	30, // 30: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	34, // 31: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
-	35, // 32: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
-	36, // 33: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
-	37, // 34: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	38, // 35: slimcp.v1.LinkRecord.failed_dial:type_name -> slimcp.v1.FailedDial
-	36, // 36: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	15, // 37: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	36, // 38: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	34, // 39: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	19, // 40: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	39, // 41: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	34, // 42: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	43, // [43:43] is the sub-list for method output_type
-	43, // [43:43] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	25, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
+	8,  // 2: slimcp.v1.SnapshotRecord.node:type_name -> slimcp.v1.NodeRecord
+	14, // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
+	15, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
+	17, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
+	18, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
+	19, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
+	21, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
+	22, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
+	23, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
+	24, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
+	7,  // 12: slimcp.v1.SnapshotRecord.unlinked_group:type_name -> slimcp.v1.UnlinkedGroupRecord
+	26, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
+	11, // 14: slimcp.v1.SnapshotRecord.eviction:type_name -> slimcp.v1.EvictionRecord
+	12, // 15: slimcp.v1.SnapshotRecord.eviction_count:type_name -> slimcp.v1.EvictionCountRecord
+	27, // 16: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	6,  // 17: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
+	28, // 18: slimcp.v1.StateRecord.lockouts:type_name -> slimcp.v1.Lockout
+	29, // 19: slimcp.v1.StateRecord.invitations:type_name -> slimcp.v1.Invitation
+	30, // 20: slimcp.v1.StateRecord.name_limit:type_name -> slimcp.v1.NameLimit
+	5,  // 21: slimcp.v1.StateRecord.lineage:type_name -> slimcp.v1.Leadership
+	4,  // 22: slimcp.v1.StateRecord.past_secrets:type_name -> slimcp.v1.PastSecret
+	9,  // 23: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
+	10, // 24: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
+	31, // 25: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	13, // 26: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
+	32, // 27: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	33, // 28: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
+	34, // 29: slimcp.v1.NodeRecord.aside_state:type_name -> slimcp.v1.AsideState
+	35, // 30: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
+	31, // 31: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	35, // 32: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
+	36, // 33: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
+	37, // 34: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
+	38, // 35: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
+	39, // 36: slimcp.v1.LinkRecord.failed_dial:type_name -> slimcp.v1.FailedDial
+	37, // 37: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	16, // 38: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	37, // 39: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	35, // 40: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	20, // 41: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	40, // 42: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	35, // 43: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	44, // [44:44] is the sub-list for method output_type
+	44, // [44:44] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }
@@ -3047,7 +3126,7 @@ func file_proto_slimcp_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_snapshot_proto_rawDesc), len(file_proto_slimcp_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,2 +1,3 @@
 changed: true
+missed_by: []
 notes: []

@@ -1,1 +1,2 @@
+missed_by: []
 notes: []

@@ -1,0 +1,261 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// This file remembers the secrets that groups have had, so that an ended one stays ended (protocol A14).
+
+const (
+	// SecretDigestBytes is the length of the hash by which the state recognises a secret.
+	SecretDigestBytes = 16
+	// maxPastSecrets is the most past secrets that the state remembers.
+	maxPastSecrets = 10_000
+)
+
+// ErrSecretEnded is wrapped by the errors that refuse a secret which was removed or replaced, or has expired.
+var ErrSecretEnded = errors.New("the secret has been ended")
+
+// RemembersSecrets reports whether the active schema records ended secrets. Only then may a secret have a digest.
+func (t *tables) RemembersSecrets() bool { return t.meta.ActiveSchema >= endedSecretSchema }
+
+// digestsOf returns the hashes by which a stored secret is recognised, the better one first. The digest
+// that a replica has added is the same under every encryption key. A secret from an older schema lacks it
+// until the leader adds it, so the hash of the stored bytes counts too.
+func digestsOf(secret *slimcppb.GroupSecret) []string {
+	sum := sha256.Sum256(secret.GetSecret())
+	if digest := secret.GetDigest(); len(digest) > 0 {
+		return []string{string(digest), string(sum[:SecretDigestBytes])}
+	}
+	return []string{string(sum[:SecretDigestBytes])}
+}
+
+// SameSecret reports whether two stored secrets have the same value, or are both nil. It ignores their old secrets.
+func SameSecret(a, b *slimcppb.GroupSecret) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return bytes.Equal(a.GetSecret(), b.GetSecret()) || len(a.GetDigest()) > 0 && bytes.Equal(a.GetDigest(), b.GetDigest())
+}
+
+// withOld returns a secret and its old secret, as far as they exist.
+func withOld(secret *slimcppb.GroupSecret) (both []*slimcppb.GroupSecret) {
+	for ; secret != nil; secret = secret.GetOld() {
+		both = append(both, secret)
+	}
+	return both
+}
+
+func containsSecret(secrets []*slimcppb.GroupSecret, wanted *slimcppb.GroupSecret) bool {
+	return slices.ContainsFunc(secrets, func(secret *slimcppb.GroupSecret) bool { return SameSecret(secret, wanted) })
+}
+
+// unexpired returns those of a secret and its old secret with which a node can register at the time now.
+func unexpired(secret *slimcppb.GroupSecret, now time.Time) []*slimcppb.GroupSecret {
+	return slices.DeleteFunc(withOld(secret), func(s *slimcppb.GroupSecret) bool {
+		return s != secret && s.GetUntilUnixNanos() != 0 && s.GetUntilUnixNanos() <= now.UnixNano()
+	})
+}
+
+// EndsSecret reports whether a secret that is valid at the time now ends if a group's stored secret
+// changes from before to after. Either may be nil.
+func EndsSecret(before, after *slimcppb.GroupSecret, now time.Time) bool {
+	kept := unexpired(after, now)
+	return slices.ContainsFunc(unexpired(before, now), func(secret *slimcppb.GroupSecret) bool { return !containsSecret(kept, secret) })
+}
+
+// groupSecrets are the two places in which a group can have a secret. Either may be nil.
+type groupSecrets struct{ ofCommand, ofFile *slimcppb.GroupSecret }
+
+// effective returns the secret that counts. That of a command hides that of the file.
+func (s groupSecrets) effective() *slimcppb.GroupSecret { return cmp.Or(s.ofCommand, s.ofFile) }
+
+// stored returns all secrets, also the hidden and the expired ones.
+func (s groupSecrets) stored() []*slimcppb.GroupSecret {
+	return append(withOld(s.ofCommand), withOld(s.ofFile)...)
+}
+
+func (t *tables) commandSecret(group string) *slimcppb.GroupSecret {
+	if secret, ok := t.secrets.get(&Secret{Group: group}); ok {
+		return secret.Proto()
+	}
+	return nil
+}
+
+func (t *tables) secretsOf(group string) groupSecrets {
+	secrets := groupSecrets{ofCommand: t.commandSecret(group)}
+	if at := slices.IndexFunc(t.fleet.GetSecrets(), func(s *slimcppb.GroupSecret) bool { return s.GetGroup() == group }); at >= 0 {
+		secrets.ofFile = t.fleet.GetSecrets()[at]
+	}
+	return secrets
+}
+
+// endedSecrets answers which secrets have ended in a state, at one time.
+type endedSecrets struct {
+	*tables
+	now time.Time
+	// groupsByDigest has the groups that have lost each recorded secret for good.
+	groupsByDigest map[string][]string
+}
+
+func (t *tables) endedSecretsAt(now time.Time) endedSecrets {
+	ended := endedSecrets{tables: t, now: now, groupsByDigest: map[string][]string{}}
+	for _, past := range t.pastSecrets {
+		if digest := string(past.GetDigest()); !past.GetSuspended() {
+			ended.groupsByDigest[digest] = append(ended.groupsByDigest[digest], past.GetGroup())
+		}
+	}
+	return ended
+}
+
+// has reports whether a secret has ended for its group. It also has if it has ended for another group and
+// is valid for none, since the machine that was locked out could return under this group's name.
+func (e endedSecrets) has(secret *slimcppb.GroupSecret) bool {
+	return e.hasBeside(e.secretsOf(secret.GetGroup()), secret)
+}
+
+// hasBeside is has for a caller that knows what the secret's group has stored.
+func (e endedSecrets) hasBeside(own groupSecrets, secret *slimcppb.GroupSecret) bool {
+	if containsSecret(own.stored(), secret) {
+		return !containsSecret(unexpired(own.effective(), e.now), secret)
+	}
+	var groups []string
+	for _, digest := range digestsOf(secret) {
+		groups = append(groups, e.groupsByDigest[digest]...)
+	}
+	return slices.Contains(groups, secret.GetGroup()) || len(groups) > 0 && !e.isValidForAnyGroup(secret)
+}
+
+func (e endedSecrets) isValidForAnyGroup(wanted *slimcppb.GroupSecret) bool {
+	for secret, ofFile := range e.Secrets() {
+		isHidden := ofFile && e.HasAPISecret(secret.Group)
+		if !isHidden && containsSecret(unexpired(secret.Proto(), e.now), wanted) {
+			return true
+		}
+	}
+	return false
+}
+
+// HasEnded reports whether a secret, in its stored form, has ended by the time now.
+func (t *tables) HasEnded(secret *slimcppb.GroupSecret, now time.Time) bool {
+	return t.endedSecretsAt(now).has(secret)
+}
+
+// HasEndedSecrets reports whether the state remembers an ended secret of a group.
+func (t *tables) HasEndedSecrets(group string) bool {
+	return slices.ContainsFunc(t.pastSecrets, func(past *slimcppb.PastSecret) bool {
+		return past.GetGroup() == group && !past.GetSuspended()
+	})
+}
+
+// CheckCommandSecret returns ErrSecretEnded if a command's secret has ended by the time now.
+func (t *tables) CheckCommandSecret(secret *slimcppb.GroupSecret, now time.Time) error {
+	if !t.RemembersSecrets() || !t.HasEnded(secret, now) {
+		return nil
+	}
+	return fmt.Errorf("%w, and whoever has it could return as group %s: give a new secret, or --force to make this one valid again",
+		ErrSecretEnded, secret.GetGroup())
+}
+
+// secretChange is what a command does to the secrets of one group.
+type secretChange struct {
+	group         string
+	before, after groupSecrets
+	// suspends is true if the group loses its secrets without a wish to end them.
+	suspends bool
+}
+
+// recordSecretChanges remembers the secrets that groups have lost, and forgets those that they have again.
+// A suspended secret ends with the next change of its group's secret.
+func (t *tables) recordSecretChanges(changes ...secretChange) {
+	if !t.RemembersSecrets() || len(changes) == 0 {
+		return
+	}
+	changeOf := map[string]secretChange{}
+	for _, change := range changes {
+		changeOf[change.group] = change
+	}
+	all := make([]*slimcppb.PastSecret, 0, len(t.pastSecrets)+len(changes))
+	for _, past := range t.pastSecrets {
+		change, isChanged := changeOf[past.GetGroup()]
+		isPast := func(secret *slimcppb.GroupSecret) bool {
+			return slices.Contains(digestsOf(secret), string(past.GetDigest()))
+		}
+		switch {
+		case slices.ContainsFunc(withOld(change.after.effective()), isPast):
+		case isChanged && past.GetSuspended() && !change.suspends:
+			all = append(all, &slimcppb.PastSecret{Group: past.GetGroup(), Digest: past.GetDigest()})
+		default:
+			all = append(all, past)
+		}
+	}
+	for _, change := range changes {
+		all = append(all, change.lostSecrets(t.meta.Clock)...)
+	}
+	t.pastSecrets = boundPastSecrets(all)
+}
+
+// lostSecrets returns a record for each secret that the group had stored, and that does not count
+// afterwards. Only one that is valid at the time now can be suspended.
+func (c secretChange) lostSecrets(now time.Time) (lost []*slimcppb.PastSecret) {
+	for _, secret := range c.before.stored() {
+		if !containsSecret(withOld(c.after.effective()), secret) {
+			suspended := c.suspends && containsSecret(unexpired(c.before.effective(), now), secret)
+			lost = append(lost, &slimcppb.PastSecret{Group: c.group, Digest: []byte(digestsOf(secret)[0]), Suspended: suspended})
+		}
+	}
+	return lost
+}
+
+// boundPastSecrets returns a list with only the last record of each secret, and with at most maxPastSecrets.
+// It drops the oldest records of the groups that have the most, so a group that changes its secret every
+// hour does not push out the one stolen secret of another.
+func boundPastSecrets(all []*slimcppb.PastSecret) []*slimcppb.PastSecret {
+	type ranked struct{ position, newerOfGroup int }
+	var kept []ranked
+	seen, counts := map[[2]string]bool{}, map[string]int{}
+	for position, past := range slices.Backward(all) {
+		if key := [2]string{past.GetGroup(), string(past.GetDigest())}; !seen[key] {
+			kept = append(kept, ranked{position, counts[past.GetGroup()]})
+			seen[key] = true
+			counts[past.GetGroup()]++
+		}
+	}
+	if len(kept) > maxPastSecrets {
+		slices.SortStableFunc(kept, func(a, b ranked) int { return cmp.Compare(a.newerOfGroup, b.newerOfGroup) })
+		kept = kept[:maxPastSecrets]
+	}
+	slices.SortFunc(kept, func(a, b ranked) int { return cmp.Compare(a.position, b.position) })
+	var bounded []*slimcppb.PastSecret
+	for _, record := range kept {
+		bounded = append(bounded, all[record.position])
+	}
+	return bounded
+}
+
+func (v *validator) validatePastSecrets() {
+	if n := len(v.pastSecrets); n > maxPastSecrets || n > 0 && !v.RemembersSecrets() {
+		v.addProblem("there are %d past secrets, which a state of schema %d cannot have", n, v.meta.ActiveSchema)
+	}
+	for _, past := range v.pastSecrets {
+		v.validateGroupName(past.GetGroup(), "a past secret")
+		if len(past.GetDigest()) != SecretDigestBytes {
+			v.addProblem("the digest of a past secret of group %q does not have %d bytes", past.GetGroup(), SecretDigestBytes)
+		}
+	}
+	for stored := range v.Secrets() {
+		for _, secret := range withOld(stored.Proto()) {
+			if n := len(secret.GetDigest()); n > 0 && (n != SecretDigestBytes || !v.RemembersSecrets()) {
+				v.addProblem("a secret of group %q has a digest of %d bytes under schema %d", stored.Group, n, v.meta.ActiveSchema)
+			}
+		}
+	}
+}

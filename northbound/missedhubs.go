@@ -1,0 +1,79 @@
+package northbound
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
+)
+
+// This file finds the hubs that have missed a revocation or an eviction (protocol A15).
+
+// hubAnswerTimeout is how long a connected hub has to show that it still hears the replicas.
+const hubAnswerTimeout = 3 * time.Second
+
+// revocation is a change that takes the admission of machines away. The zero value takes none.
+type revocation struct {
+	// before is the state to which the change was made.
+	before *fsm.View
+	// groups are those that lose a secret, or are evicted.
+	groups []string
+}
+
+// hubs returns the present nodes whose sidecars may have the key of one of the groups in their lists of neighbours.
+func (r revocation) hubs() (hubs []*fsm.Node) {
+	if len(r.groups) == 0 {
+		return nil
+	}
+	// A hub's list also has the groups without a present node, which the state's own graph lacks.
+	known := slices.Concat(r.before.SecretGroups(), r.groups)
+	for group := range r.before.Groups() {
+		known = append(known, group.Name)
+	}
+	slices.Sort(known)
+	graph := r.before.GraphOver(slices.DeleteFunc(slices.Compact(known), func(group string) bool { return group == "" }))
+	for node := range r.before.Nodes() {
+		if node.State != fsm.NodePresent || !sidecarAcceptsLinks(node) {
+			continue
+		}
+		// The list of a hub that is cut off is as old as its last session.
+		mayHaveChanged := node.LastSession.Index < r.before.FleetRevision() || fsm.UsesTemplate(r.before.Fleet())
+		hasOtherTopology := diagnose.IsCutOff(node) && mayHaveChanged
+		admits := func(group string) bool {
+			return group != node.Group && (hasOtherTopology || graph.Allowed(node.Group, group))
+		}
+		if slices.ContainsFunc(r.groups, admits) {
+			hubs = append(hubs, node)
+		}
+	}
+	return hubs
+}
+
+// hubsMissing returns the sorted ids of the hubs that have missed a revocation which is committed. A session
+// outlasts a cut by many seconds, so each connected hub must answer a request. A hub that has said that it
+// stops admits nobody, and does not count.
+func (s *Service) hubsMissing(ctx context.Context, r revocation) []string {
+	ctx, cancel := context.WithTimeout(ctx, timeoutWithinDeadline(ctx, hubAnswerTimeout))
+	defer cancel()
+	hubs := r.hubs()
+	ids := make([]string, len(hubs))
+	var asking sync.WaitGroup
+	for i, hub := range hubs {
+		switch {
+		case hub.Aside.State == fsm.Stopping:
+		case diagnose.IsCutOff(hub):
+			ids[i] = hub.ID
+		case hub.Connected():
+			asking.Go(func() {
+				if _, err := s.nodes.ListConnections(ctx, hub.ID); err != nil {
+					ids[i] = hub.ID
+				}
+			})
+		}
+	}
+	asking.Wait()
+	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
+}

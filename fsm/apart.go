@@ -6,7 +6,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/internal/config/namerules"
-	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // This file finds the groups that only segments keep apart. Segments limit routes and filter nothing, so
@@ -22,31 +21,10 @@ type Tenancy struct {
 	Apart []string
 }
 
-// UnguardedByConfig returns the tenants that a fleet configuration would add without a guard, or nil. A new
+// UnguardedIn returns the tenants that the state after a change would add without a guard, or nil. A new
 // template counts as one that keeps groups apart, since its output for later groups is not known.
-func (t *tables) UnguardedByConfig(wanted *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegments) *Tenancy {
-	after := *t
-	after.fleet, after.rendered = wanted, rendered
-	return t.unguardedIn(&after)
-}
-
-// UnguardedByEdit returns the tenants that a change of one segment of the API-managed topology would add
-// without a guard, or nil. edit gets a copy of that segment's edges, and returns the new ones.
-func (t *tables) UnguardedByEdit(name string, edit func(edges [][2]string) [][2]string) *Tenancy {
-	edited, exists := t.managedSegment(name)
-	if !exists || t.ConfigManaged() {
-		return nil
-	}
-	after := *t
-	after.segments = newTables().segments
-	for segment := range scan(t.segments) {
-		after.segments.set(segment)
-	}
-	after.segments.set(&Segment{Name: name, Edges: edit(slices.Clone(edited.Edges))})
-	return t.unguardedIn(&after)
-}
-
-func (t *tables) unguardedIn(after *tables) *Tenancy {
+func (t *tables) UnguardedIn(changed *View) *Tenancy {
+	after := &changed.tables
 	if after.fleet.GetGuard() != nil {
 		return nil
 	}

@@ -27,16 +27,16 @@ func TestWhichSegmentsAddTenantsWithoutAGuard(t *testing.T) {
 		h := newHistoryOf(t, SchemaVersion)
 		h.must(topologyCommand(c.before...))
 		wanted := fleetWith(NoAuth, nil, c.after...)
-		equal(t, name, fmt.Sprint(h.view().UnguardedByConfig(wanted, nil)), c.want)
+		equal(t, name, fmt.Sprint(h.view().UnguardedIn(h.after(configCommand(wanted, "")))), c.want)
 		wanted.Guard = &slimcppb.Guard{Report: true}
-		equal(t, name+", with a guard", h.view().UnguardedByConfig(wanted, nil) == nil, true)
+		equal(t, name+", with a guard", h.view().UnguardedIn(h.after(configCommand(wanted, ""))) == nil, true)
 	}
 }
 
 func TestOnlyANewTemplateAddsTenants(t *testing.T) {
 	h, config := newHistoryOf(t, SchemaVersion), fleetWith(NoAuth, nil)
 	config.Topology.SegmentsTemplate = testTemplate
-	equal(t, "a new template needs a guard", h.view().UnguardedByConfig(config, nil) != nil, true)
+	equal(t, "a new template needs a guard", h.view().UnguardedIn(h.after(configCommand(config, ""))) != nil, true)
 	h.must(templateCommand(h, config))
-	equal(t, "an unchanged template needs a guard", h.view().UnguardedByConfig(config, nil) != nil, false)
+	equal(t, "an unchanged template needs a guard", h.view().UnguardedIn(h.after(configCommand(config, ""))) != nil, false)
 }

@@ -1,12 +1,8 @@
 package fsm
 
 import (
-	"fmt"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/slim-cp/slim-cp/fsm/topology"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -84,87 +80,4 @@ func (a *applier) reverseLinkIfForbidden(group, peer string) {
 		a.recreateLink(link, "under the guard, the tenant dials")
 		*a.linkBudget -= 2 * linkCost
 	}
-}
-
-// guardChange describes what the guard of a new fleet configuration would change.
-type guardChange struct {
-	guardRemoved, trustsNobody bool
-	// beginsToGuardNothing is true if groups are linked, and an enforced guard would newly trust none of them.
-	beginsToGuardNothing bool
-	// distrusted are the groups in use that would no longer enforce the guard, and keep a neighbour.
-	distrusted []string
-	// reversedPairs are the pairs of groups whose link would be replaced by one in the other direction.
-	// separatedPairs would lose their path.
-	reversedPairs, separatedPairs [][2]string
-}
-
-// compareGuards returns what the guard of the state after would change. It compares paths over the
-// current links, so a path over a link that does not work is not counted as lost.
-func compareGuards(before, after *tables) guardChange {
-	c := guardChange{guardRemoved: before.Guard() != nil && after.Guard() == nil, trustsNobody: after.TrustsNobody()}
-	samePaths := slices.Equal(before.guardEnforcingGroups(), after.guardEnforcingGroups()) && proto.Equal(before.fleet.GetTopology(), after.fleet.GetTopology())
-	if len(after.guardEnforcingGroups()) == 0 || samePaths {
-		return c
-	}
-	graph := after.buildGraph(before.presentGroups())
-	c.beginsToGuardNothing = c.trustsNobody && before.pairs.len() > 0 && (len(before.guardEnforcingGroups()) == 0 || !before.TrustsNobody())
-	c.distrusted = slices.DeleteFunc(withoutGroups(before.guardEnforcingGroups(), after.guardEnforcingGroups()), func(group string) bool {
-		return !before.isInUse(group) || len(graph.Neighbors(group)) == 0
-	})
-	for pair := range scan(before.pairs) {
-		if link, ok := before.Link(pair.linkID); ok && graph.Allowed(pair.a, pair.b) && !graph.MayDial(link.SourceGroup, link.DestGroup) {
-			c.reversedPairs = append(c.reversedPairs, [2]string{pair.a, pair.b})
-		}
-	}
-	c.separatedPairs = before.reachabilityIn(before.graph).LostIn(before.reachabilityIn(graph))
-	return c
-}
-
-// reachabilityIn returns which groups of a graph reach each other over the pairs that have, or can get,
-// a working link.
-func (t *tables) reachabilityIn(graph *topology.Graph) *topology.Ways {
-	return graph.Ways(func(a, b string) bool {
-		if link, ok := t.LinkBetween(a, b); ok && graph.MayDial(link.SourceGroup, link.DestGroup) {
-			return !link.blocksPair()
-		}
-		return t.canDialIn(graph, a, b)
-	})
-}
-
-// canDialIn reports whether one of two groups has an endpoint that a graph lets the other dial.
-func (t *tables) canDialIn(graph *topology.Graph, a, b string) bool {
-	return t.hasDialableNode(b) && graph.MayDial(a, b) || t.hasDialableNode(a) && graph.MayDial(b, a)
-}
-
-// unguardingEffects returns how the change leaves links without a guard, as a misspelt trusted group does.
-func (c guardChange) unguardingEffects() []string {
-	switch {
-	case len(c.destructiveEffects()) > 0:
-		return nil
-	case c.beginsToGuardNothing:
-		return []string{"no group in guard.trusted has a node, so nothing would be guarded"}
-	case len(c.distrusted) > 0:
-		return []string{"it turns the guard off at " + formatGroups(c.distrusted)}
-	}
-	return nil
-}
-
-func (c guardChange) destructiveEffects() []string {
-	switch {
-	case c.guardRemoved:
-		return []string{"it removes the guard"}
-	case c.trustsNobody && len(c.separatedPairs) > 0:
-		return []string{"no group in guard.trusted has a node, so it separates groups that talk: " + formatPairs(c.separatedPairs)}
-	}
-	return nil
-}
-
-func (c guardChange) descriptionLines() (lines []string) {
-	if len(c.reversedPairs) > 0 {
-		lines = append(lines, fmt.Sprintf("links that turn, so that the tenant dials: %d: %s", len(c.reversedPairs), formatPairs(c.reversedPairs)))
-	}
-	if len(c.separatedPairs) > 0 {
-		lines = append(lines, fmt.Sprintf("groups that lose their path under the guard: %d: %s", len(c.separatedPairs), formatPairs(c.separatedPairs)))
-	}
-	return lines
 }

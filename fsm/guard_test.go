@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -50,10 +49,8 @@ func TestGuardReversesALinkOnlyWhenItIsEnforced(t *testing.T) {
 	h.must(h.guardCommand(true, "h"))
 	equal(t, "the link under report", h.between("a", "h").ID, old.ID)
 	enforce := h.guardCommand(false, "h", "not-there-yet")
-	change := h.view().FleetChange(enforce.GetSetFleetConfig().GetConfig(), nil)
-	equal(t, "the preview", change.Lines(), []string{
-		"links that turn, so that the tenant dials: 1: a↔h", "groups that lose their path under the guard: 1: c↔h",
-	})
+	equal(t, "the preview", h.view().FleetChange(h.after(enforce)).Lines(), []string{"links that turn, so that the tenant dials: 1: a↔h"})
+	equal(t, "the effects", inShort(h.effects(enforce, ByFile)), "PATH_LOST c↔h")
 	h.must(enforce)
 	h.reopen()
 	h.check()
@@ -69,9 +66,7 @@ func TestGuardReversesALinkOnlyWhenItIsEnforced(t *testing.T) {
 func TestGuardLeavesAHubWithoutAnEndpointUnlinked(t *testing.T) {
 	h := dialsTenant(t, guardSchema, "")
 	enforce := h.guardCommand(false, "h")
-	if lines := h.view().FleetChange(enforce.GetSetFleetConfig().GetConfig(), nil).Lines(); !strings.HasSuffix(lines[len(lines)-1], "2: a↔h, c↔h") {
-		t.Errorf("the preview is %q", lines)
-	}
+	equal(t, "the effects", inShort(h.effects(enforce, ByFile)), "PATH_LOST a↔h c↔h")
 	h.must(enforce)
 	h.unlinked("a", "h")
 	equal(t, "blocked", h.view().Blocked("a", "h"), true)
@@ -88,26 +83,20 @@ func TestGuardWaitsForItsSchema(t *testing.T) {
 	equal(t, "the dialler", h.between("a", "h").SourceGroup, "a")
 }
 
-func TestGuardIsNotRemovedByAccident(t *testing.T) {
+func TestGuardNeedsRules(t *testing.T) {
 	h := dialsTenant(t, guardSchema, "h.test:1")
 	h.must(h.guardCommand(false, "h"))
-	wanted := h.guardCommand(true, "h").GetSetFleetConfig().GetConfig()
-	equal(t, "the losses of report", len(h.view().FleetChange(wanted, nil).Losses()), 0)
-	wanted.Guard = nil
-	if losses := h.view().FleetChange(wanted, nil).Losses(); len(losses) != 1 || !strings.Contains(losses[0], "removes the guard") {
-		t.Errorf("the losses are %q", losses)
-	}
 	if problems := FleetProblems(&slimcppb.FleetConfig{Guard: h.view().Guard()}); len(problems) != 1 {
 		t.Errorf("the problems of a guard without rules are %q", problems)
 	}
 }
 
-func TestGuardThatTrustsNobodyIsALossIfItSeparatesGroups(t *testing.T) {
+func TestGuardThatTrustsNobodyKeepsAReplicasFilePending(t *testing.T) {
 	losses := func(h *history, report bool, trusted ...string) []string {
-		return h.view().FleetChange(h.guardCommand(report, trusted...).GetSetFleetConfig().GetConfig(), nil).Losses()
+		return h.effects(h.guardCommand(report, trusted...), ByOwnFile).NeedingForce().Lines()
 	}
 	h := dialsTenant(t, guardSchema, "h.test:1")
-	equal(t, "a missing comma", losses(h, false, "a h"), []string{"no group in guard.trusted has a node, so it separates groups that talk: c↔h"})
+	equal(t, "a missing comma", losses(h, false, "a h"), []string{"no group in guard.trusted (a h) has a node, so nothing would be guarded"})
 	equal(t, "under report", len(losses(h, true, "a h")), 0)
 	equal(t, "with one hub on record", len(losses(h, false, "h", "not-there-yet")), 0)
 	equal(t, "before any group has joined", len(losses(newHistoryOf(t, guardSchema), false, "a h")), 0)

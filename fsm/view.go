@@ -11,6 +11,8 @@ import (
 type View struct {
 	tables
 
+	// copyMu guards copying the tables, which writes to them in a way that readers do not see.
+	copyMu sync.Mutex
 	// graphWithDepartedOnce builds graphWithDepartedCache when a listing first needs it.
 	graphWithDepartedOnce  sync.Once
 	graphWithDepartedCache *topology.Graph

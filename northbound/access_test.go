@@ -23,7 +23,7 @@ import (
 // methods are all calls of the operator API.
 func methods() map[string]bool {
 	found := map[string]bool{} // true: it streams
-	for _, service := range []grpc.ServiceDesc{controlplanepb.ControlPlaneService_ServiceDesc, slimcppb.ClusterService_ServiceDesc, slimcppb.MonitorService_ServiceDesc, slimcppb.FleetService_ServiceDesc, slimcppb.SidecarService_ServiceDesc, slimcppb.SidecarListService_ServiceDesc, slimcppb.TrafficService_ServiceDesc, slimcppb.RowService_ServiceDesc, slimcppb.AccessService_ServiceDesc, slimcppb.SiteService_ServiceDesc} {
+	for _, service := range []grpc.ServiceDesc{controlplanepb.ControlPlaneService_ServiceDesc, slimcppb.ClusterService_ServiceDesc, slimcppb.MonitorService_ServiceDesc, slimcppb.FleetService_ServiceDesc, slimcppb.SidecarService_ServiceDesc, slimcppb.SidecarListService_ServiceDesc, slimcppb.TrafficService_ServiceDesc, slimcppb.RowService_ServiceDesc, slimcppb.AccessService_ServiceDesc, slimcppb.SiteService_ServiceDesc, slimcppb.ChangeService_ServiceDesc} {
 		for _, method := range service.Methods {
 			found["/"+service.ServiceName+"/"+method.MethodName] = false
 		}

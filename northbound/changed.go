@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -30,7 +31,7 @@ func isRetriedRequest(ctx context.Context, view *fsm.View) bool {
 func wasMadeBefore(view *fsm.View, action string, subject ...any) bool {
 	text := formatKeyValues(subject)
 	return slices.ContainsFunc(view.History(), func(change *fsm.ChangeRecord) bool {
-		return change.Action == action && change.Subject == text && change.ErrorName == ""
+		return change.Action == action && strings.TrimSuffix(change.Subject, " force=true") == text && change.ErrorName == ""
 	})
 }
 

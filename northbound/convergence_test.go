@@ -334,6 +334,9 @@ func (f *fleet) delivers(group, app string) bool {
 	if !ok || origin.Connected == 0 || !announced {
 		return false
 	}
+	if !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return connected(a.NodeID) }) {
+		return false // Nothing shows that the instance still runs.
+	}
 	hub, ok := view.Group("a")
 	hubPresent := ok && hub.Present > 0
 	for _, goal := range record.Groups() {

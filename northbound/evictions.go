@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -85,9 +84,6 @@ func evictionWarnings(view *fsm.View, group, local string) (notes []string) {
 		notes = append(notes, "without match_node_id, the node can come back under another id while SPIRE vouches for it")
 	}
 	notes = append(notes, cutOffNodeWarnings(view, group, local)...)
-	if node, ok := view.Node(fsm.NodeID(group, local)); local == "" || ok && isLastNodeOfGroup(view, node) {
-		notes = append(transitGroupWarning(view, group), notes...)
-	}
 	return truncateLines(notes, maxWarningsPerKind)
 }
 
@@ -132,28 +128,6 @@ func isClosedByAcceptor(view *fsm.View, link *fsm.Link, concernsAcceptor bool) b
 func sidecarAcceptsLinks(node *fsm.Node) bool {
 	detail, _ := node.ExternalDetail()
 	return detail.MTLS
-}
-
-func isLastNodeOfGroup(view *fsm.View, node *fsm.Node) bool {
-	group, _ := view.Group(node.Group)
-	return node.State == fsm.NodePresent && group.Present == 1
-}
-
-// transitGroupWarning returns a warning if messages between other groups pass through a group that is
-// about to be removed. Status cannot warn of that later: once the group has no node, the topology
-// leaves it out.
-func transitGroupWarning(view *fsm.View, group string) []string {
-	for _, class := range view.NameClasses() {
-		forest := view.Paths(class.Class)
-		for _, goal := range atMost(class.Groups, maxWarningsPerKind) {
-			for from := range view.Groups() {
-				if path := forest.Path(from.Name, goal); len(path) > 2 && slices.Contains(path[1:len(path)-1], group) {
-					return []string{fmt.Sprintf("messages from group %s to group %s have passed through group %s: such messages stop unless the topology has another way", from.Name, goal, group)}
-				}
-			}
-		}
-	}
-	return nil
 }
 
 // Allow ends an eviction.

@@ -140,7 +140,7 @@ func TestApplyFleetConfigThatTakesTooMuchAway(t *testing.T) {
 	nothing := &slimcppb.FleetConfig{RegistrationAuth: fsm.NoAuth}
 
 	preview, err := operator.PreviewFleetConfig(t.Context(), &slimcppb.PreviewFleetConfigRequest{Config: nothing})
-	if err != nil || !preview.GetChanged() || preview.GetIndex() != f.index || len(preview.GetLosses()) != 1 || len(preview.GetChanges()) != 1 {
+	if err != nil || !preview.GetChanged() || preview.GetIndex() != f.index || len(preview.GetLosses()) != 1 || len(preview.GetChanges()) != 2 {
 		t.Errorf("preview %v, %v", preview, err)
 	}
 	_, err = operator.ApplyFleetConfig(t.Context(), &slimcppb.ApplyFleetConfigRequest{Config: nothing})
@@ -149,7 +149,7 @@ func TestApplyFleetConfigThatTakesTooMuchAway(t *testing.T) {
 		t.Fatal("it took effect all the same")
 	}
 	answer, err := operator.ApplyFleetConfig(t.Context(), &slimcppb.ApplyFleetConfigRequest{Config: nothing, Force: true})
-	if err != nil || !answer.GetChanged() || len(answer.GetChanges()) != 1 || !proto.Equal(f.view().Fleet(), nothing) {
+	if err != nil || !answer.GetChanged() || len(answer.GetChanges()) != 2 || !proto.Equal(f.view().Fleet(), nothing) {
 		t.Errorf("forced: %v, %v", answer, err)
 	}
 	lines := strings.Split(strings.TrimSpace(output.String()), "\n")
@@ -214,7 +214,8 @@ func TestApplyTemplate(t *testing.T) {
 	wantStatus(t, apply("{{ x }}", true), codes.InvalidArgument,
 		`syntax error: undefined value: "x": known are groups and the variables of loops (in segments-template:1)`)
 	wantStatus(t, apply("x: 1", true), codes.InvalidArgument, "segments-template rendered invalid YAML: line 1: expected a list of segments")
-	wantStatus(t, apply("[]", false), codes.FailedPrecondition, "it needs --force: segments-template rendered no segments, and there are some")
+	wantStatus(t, apply("[]", false), codes.FailedPrecondition, "it needs --force: it parts groups that have a path to each other: a↔b "+
+		"(link them another way first); it removes the whole topology, since segments-template rendered no segments")
 	_, err = operator.PreviewFleetConfig(t.Context(), &slimcppb.PreviewFleetConfigRequest{Config: document("x: 1")})
 	wantStatus(t, err, codes.InvalidArgument, "segments-template rendered invalid YAML: line 1: expected a list of segments")
 	if f.view().ConfigManaged() && fsm.UsesTemplate(f.view().Fleet()) {

@@ -84,20 +84,6 @@ func TestEvictedSiteIsNoIncident(t *testing.T) {
 	}
 }
 
-func TestEvictionSaysThatOthersTalkThroughTheSite(t *testing.T) {
-	for _, c := range []struct {
-		request *slimcppb.EvictRequest
-		passes  bool
-	}{{&slimcppb.EvictRequest{Group: "h"}, true}, {&slimcppb.EvictRequest{NodeId: "h/1"}, true}, {&slimcppb.EvictRequest{Group: "b"}, false}} {
-		f := newFleet(t, star("h")).withService("abh", "b")
-		answer, err := slimcppb.NewSiteServiceClient(f.as(t, caller.Admin)).Evict(t.Context(), c.request)
-		said := strings.Join(answer.GetNotes(), "\n")
-		if err != nil || strings.Contains(said, "messages from group a to group b have passed through group h") != c.passes {
-			t.Errorf("%v: %q, %v", c.request, said, err)
-		}
-	}
-}
-
 func TestEvictionOfOneOfTwoNodesCutsNobodyOff(t *testing.T) {
 	f := newFleet(t, star("h")).withService("abh", "b")
 	f.register("h/2", gateway("h-ext:2"))

@@ -62,13 +62,13 @@ func TestANewSecretThatCutsANodeOffNeedsForce(t *testing.T) {
 	f.wantRefusal(t, set("0", 0, false)) // No node has the first one.
 	f.registerWithSecret("a", "1", goodSecret+"0")
 	f.wantRefusal(t, set("0", 0, false))
-	f.wantRefusal(t, set("1", 0, false), "node a/1", "--keep-old", "--force")
+	f.wantRefusal(t, set("1", 0, false), "nodes: a/1", "--keep-old", "--force")
 	f.wantRefusal(t, set("1", time.Hour, false))
-	f.wantRefusal(t, set("1", 0, false), "node a/1", "the present one first")
-	f.wantRefusal(t, set("2", time.Hour, false), "node a/1", "still use the old secret")
+	f.wantRefusal(t, set("1", 0, false), "nodes: a/1", "the present one first")
+	f.wantRefusal(t, set("2", time.Hour, false), "nodes: a/1", "still use the old secret")
 
 	f.lose("a/1") // Its links may still work.
-	f.wantRefusal(t, set("1", 0, false), "node a/1")
+	f.wantRefusal(t, set("1", 0, false), "nodes: a/1")
 	f.wantRefusal(t, set("1", 0, true))
 	f.wantRefusal(t, set("2", 0, false)) // It has nothing more to lose.
 
@@ -87,11 +87,11 @@ func TestAFileWhoseSecretCutsANodeOffNeedsForce(t *testing.T) {
 	if err != nil || len(preview.GetLosses()) != 1 {
 		t.Errorf("the preview is %v, %v", preview, err)
 	}
-	f.wantRefusal(t, operator.apply(t, config, false), "--force", "node a/1", "[NEW, keep]")
+	f.wantRefusal(t, operator.apply(t, config, false), "--force", "nodes: a/1", "[NEW, keep]")
 	secret.Old = secretOf("a", goodSecret)
 	f.wantRefusal(t, operator.apply(t, config, false))
 	secret.Old = nil
-	f.wantRefusal(t, operator.apply(t, config, false), "node a/1")
+	f.wantRefusal(t, operator.apply(t, config, false), "nodes: a/1")
 	f.wantRefusal(t, operator.apply(t, config, true))
 }
 
@@ -100,7 +100,7 @@ func TestAFilesSecretThatACommandsSecretHidesNeedsForceOnlyIfItChanges(t *testin
 	f.do(&slimcppb.AddGroup{Secret: secretOf("a", goodSecret+"command")})
 	f.registerWithSecret("a", "1", goodSecret+"command")
 	config := &slimcppb.FleetConfig{RegistrationAuth: fsm.SharedSecret, Secrets: []*slimcppb.GroupSecret{secretOf("a", goodSecret+"new")}}
-	f.wantRefusal(t, f.operator(t).apply(t, config, false), "--force", "node a/1")
+	f.wantRefusal(t, f.operator(t).apply(t, config, false), "--force", "nodes: a/1")
 	config.Secrets[0], config.Graces = secretOf("a", goodSecret), &slimcppb.Graces{DepartureMs: 5}
 	f.wantRefusal(t, f.operator(t).apply(t, config, false))
 }
@@ -118,7 +118,7 @@ func TestAMisspeltHubNeedsForce(t *testing.T) {
 	if err != nil || len(preview.GetLosses()) != 1 {
 		t.Errorf("the preview is %v, %v", preview, err)
 	}
-	f.wantRefusal(t, operator.apply(t, config, false), "--force", "the last link of groups a")
+	f.wantRefusal(t, operator.apply(t, config, false), "--force", "a↔hub")
 	f.wantRefusal(t, operator.apply(t, config, true))
 }
 

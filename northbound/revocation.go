@@ -1,8 +1,7 @@
 package northbound
 
 import (
-	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -14,54 +13,39 @@ import (
 
 // This file finds the nodes that a new secret would cut off (protocol A13).
 
-// maxNamedNodes bounds the nodes that a refusal names.
-const maxNamedNodes = 5
-
-// nodesLosingSecret returns the present nodes of a group whose session or links rest on a valid secret
-// that would no longer be valid if the group had the stored secret next.
-func (s *Service) nodesLosingSecret(view *fsm.View, next *slimcppb.GroupSecret) (ids []string) {
-	present, exists := view.Secret(next.GetGroup())
-	if !exists || view.Fleet().GetRegistrationAuth() != fsm.SharedSecret {
+// nodesLosingSecret returns the present nodes whose session or links rest on a valid secret that the state
+// after a change has replaced.
+func (s *Service) nodesLosingSecret(before, after *fsm.View) (nodes []*fsm.Node) {
+	if requireSharedSecrets(before) != nil || requireSharedSecrets(after) != nil {
 		return nil
 	}
 	now := s.now()
-	for id := range view.Members(next.GetGroup()) {
+	for group := range before.Groups() {
+		present, had := before.Secret(group.Name)
+		next, has := after.Secret(group.Name)
+		if !had || !has || proto.Equal(present.Proto(), next.Proto()) {
+			continue
+		}
+		for _, node := range presentNodes(before, group.Name) {
+			fingerprint := fsm.SecretFingerprint(node.Credential())
+			if node.Credential() == fsm.SharedSecret { // Its token came before authentication was on, and is presumably right.
+				fingerprint = s.keyring.Fingerprint(present.Proto())
+			}
+			isValid := s.keyring.ValidityUnder(present.Proto(), fingerprint, now) != keyring.Revoked
+			if isValid && s.keyring.ValidityUnder(next.Proto(), fingerprint, now) == keyring.Revoked {
+				nodes = append(nodes, node)
+			}
+		}
+	}
+	return nodes
+}
+
+func presentNodes(view *fsm.View, group string) (nodes []*fsm.Node) {
+	for id := range view.Members(group) {
 		node, _ := view.Node(id)
-		fingerprint := fsm.SecretFingerprint(node.Credential())
-		if node.Credential() == fsm.SharedSecret { // Its token came before authentication was on, and is presumably right.
-			fingerprint = s.keyring.Fingerprint(present.Proto())
-		}
-		isValid := s.keyring.ValidityUnder(present.Proto(), fingerprint, now) != keyring.Revoked
-		if node.State == fsm.NodePresent && isValid && s.keyring.ValidityUnder(next, fingerprint, now) == keyring.Revoked {
-			ids = append(ids, id)
-		}
+		nodes = append(nodes, node)
 	}
-	return ids
-}
-
-// revocationText says that a change cuts nodes off.
-func revocationText(ids []string) string {
-	text := "node " + ids[0]
-	if len(ids) > 1 {
-		text = "nodes " + strings.Join(atMost(ids, maxNamedNodes), ", ")
-	}
-	if more := len(ids) - maxNamedNodes; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return "it ends the secret, and so the links, of " + text
-}
-
-// revocationLosses returns the destructive effect of the secrets in a fleet configuration, if they have one.
-func (s *Service) revocationLosses(view *fsm.View, wanted *slimcppb.FleetConfig) []string {
-	var ids []string
-	next := view.SecretsUnder(wanted)
-	for _, secret := range wanted.GetSecrets() {
-		ids = append(ids, s.nodesLosingSecret(view, next[secret.GetGroup()])...)
-	}
-	if len(ids) == 0 {
-		return nil
-	}
-	return []string{revocationText(ids) + " (to change a secret without a loss, write [NEW, keep] once all nodes have the present one)"}
+	return slices.DeleteFunc(nodes, func(node *fsm.Node) bool { return node.State != fsm.NodePresent })
 }
 
 // secretAfter returns a command's secret together with the old one, which stays valid for keepOld.
@@ -71,16 +55,14 @@ func (s *Service) secretAfter(view *fsm.View, secret *slimcppb.GroupSecret, keep
 	return next
 }
 
-// checkNoNodeLosesSecret refuses a command's secret that would cut a node off. The previous secret stays
-// valid for keepOld.
-func (s *Service) checkNoNodeLosesSecret(view *fsm.View, secret *slimcppb.GroupSecret, keepOld time.Duration) error {
-	ids := s.nodesLosingSecret(view, s.secretAfter(view, secret, keepOld))
-	if len(ids) == 0 {
-		return nil
+// adviceToKeepSecret says how a command can change a secret without cutting nodes off.
+func (s *Service) adviceToKeepSecret(view *fsm.View, command *slimcppb.Command) string {
+	add := command.GetAddGroup()
+	if add == nil {
+		return "to change a secret without a loss, write [NEW, keep] once all nodes have the present one"
 	}
-	way := "to change the secret without a loss, give --keep-old"
-	if present, _ := view.Secret(secret.GetGroup()); keepOld > 0 || keyring.HasValidOld(present.Proto(), s.now()) {
-		way = "those nodes still use the old secret, which this ends: give them the present one first"
+	if present, _ := view.Secret(add.GetSecret().GetGroup()); add.GetKeepOldNanos() > 0 || keyring.HasValidOld(present.Proto(), s.now()) {
+		return "those nodes still use the old secret, which this ends: give them the present one first"
 	}
-	return errorWithText(errNeedsForce, "%s: %s; to lock out whoever has it, give --force", revocationText(ids), way)
+	return "to change the secret without a loss, give --keep-old"
 }

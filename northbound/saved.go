@@ -256,7 +256,11 @@ func (r *snapshotReader) Read(p []byte) (int, error) {
 func (s *Service) forwardRestore(conn *grpc.ClientConn, from restoreStream) (*slimcppb.RestoreSnapshotResponse, error) {
 	ctx, cancel := context.WithCancel(forwardingContext(from.Context()))
 	defer cancel()
-	to, err := slimcppb.NewClusterServiceClient(conn).RestoreSnapshot(ctx)
+	open := slimcppb.NewClusterServiceClient(conn).RestoreSnapshot
+	if method, _ := grpc.Method(from.Context()); method == slimcppb.ChangeService_Restore_FullMethodName { // The leader makes the check.
+		open = slimcppb.NewChangeServiceClient(conn).Restore
+	}
+	to, err := open(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -99,6 +99,7 @@ type Service struct {
 	slimcppb.UnimplementedSidecarListServiceServer
 	slimcppb.UnimplementedTrafficServiceServer
 	slimcppb.UnimplementedRowServiceServer
+	slimcppb.UnimplementedChangeServiceServer
 
 	reader               Reader
 	proposer             Proposer
@@ -114,6 +115,7 @@ type Service struct {
 	whyCannotInvite      string
 	isInMemoryByDefault  bool
 	redeemQuota          *budget.Quota
+	changeTurns          *budget.Quota
 	responseMemory       *budget.Memory
 	logger               hclog.Logger
 	auditLog             hclog.Logger
@@ -149,6 +151,7 @@ func NewService(options Options) *Service {
 		whyCannotInvite:      options.CannotInvite,
 		isInMemoryByDefault:  options.InMemoryByDefault,
 		redeemQuota:          budget.NewQuota(maxRedeeming),
+		changeTurns:          budget.NewQuota(1),
 		responseMemory:       cmp.Or(options.Memory, budget.NewAnswersMemory(0)),
 		logger:               cmp.Or(options.Logger, hclog.NewNullLogger()),
 		now:                  options.Now,
@@ -191,6 +194,7 @@ func (s *Service) register(registrar grpc.ServiceRegistrar) {
 	slimcppb.RegisterClusterServiceServer(registrar, s)
 	slimcppb.RegisterFleetServiceServer(registrar, s)
 	slimcppb.RegisterSiteServiceServer(registrar, s)
+	slimcppb.RegisterChangeServiceServer(registrar, s)
 	if s.monitor != nil {
 		slimcppb.RegisterMonitorServiceServer(registrar, s)
 	} else {

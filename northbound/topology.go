@@ -62,11 +62,8 @@ func (s *Service) RemoveSegment(ctx context.Context, request *controlplanepb.Rem
 		auditAction:    "remove segment",
 		auditKeyValues: []any{"segment", name},
 		argErr:         checkSegmentName(name),
-		validate: func(view *fsm.View) error {
-			return s.checkEditIsGuarded(ctx, view, name, func([][2]string) [][2]string { return nil })
-		},
-		command:    &slimcppb.Command{Payload: &slimcppb.Command_RemoveSegment{RemoveSegment: &slimcppb.RemoveSegment{Name: name}}},
-		errorTexts: map[error]string{fsm.ErrUnknownSegment: segmentNotFound(name)},
+		command:        &slimcppb.Command{Payload: &slimcppb.Command_RemoveSegment{RemoveSegment: &slimcppb.RemoveSegment{Name: name}}},
+		errorTexts:     map[error]string{fsm.ErrUnknownSegment: segmentNotFound(name)},
 	})
 	return &controlplanepb.RemoveSegmentResponse{}, err
 }
@@ -108,7 +105,7 @@ func (s *Service) AddTopologyLink(ctx context.Context, request *controlplanepb.A
 		argErr:         cmp.Or(checkNewTopologyLink(termsOf(ctx), a, b), checkNameLength("segment", segment)),
 		validate: func(view *fsm.View) error {
 			response.Warnings = missingGroupWarnings(view, termsOf(ctx), a, b)
-			return s.checkEditIsGuarded(ctx, view, segment, func(edges [][2]string) [][2]string { return append(edges, edgeOf(a, b)) })
+			return nil
 		},
 		isDone: func(view *fsm.View) bool { return view.HasManagedEdge(segment, edgeOf(a, b)) },
 		command: &slimcppb.Command{Payload: &slimcppb.Command_AddEdge{
@@ -126,11 +123,6 @@ func (s *Service) RemoveTopologyLink(ctx context.Context, request *controlplanep
 		auditAction:    "remove topology link",
 		auditKeyValues: []any{"group_a", a, "group_b", b, "segment", segment},
 		argErr:         cmp.Or(checkLinkGroups(termsOf(ctx), a, b), checkNameLength("segment", segment)),
-		validate: func(view *fsm.View) error {
-			return s.checkEditIsGuarded(ctx, view, segment, func(edges [][2]string) [][2]string {
-				return slices.DeleteFunc(edges, func(edge [2]string) bool { return edge == edgeOf(a, b) })
-			})
-		},
 		isDone: func(view *fsm.View) bool {
 			wasRemoved := func(a, b string) bool {
 				return wasMadeBefore(view, "remove topology link", "group_a", a, "group_b", b, "segment", segment)

@@ -1,7 +1,6 @@
 package northbound
 
 import (
-	"context"
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -15,21 +14,18 @@ func (s *Service) canGuard(view *fsm.View, fleet *slimcppb.FleetConfig) bool {
 	return s.whyCannotInvite == "" && fleet.GetRegistrationAuth() == fsm.SharedSecret || view.HasSidecars()
 }
 
-// checkConfigIsGuarded refuses a fleet configuration that adds tenants without a guard.
-func (s *Service) checkConfigIsGuarded(view *fsm.View, wanted *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegments) error {
-	if wanted.GetGuard() != nil || !s.canGuard(view, wanted) {
+// checkTenantsAreGuarded refuses a change of the segments that adds tenants without a guard, even if it is forced.
+func (s *Service) checkTenantsAreGuarded(before, after *fsm.View, command *slimcppb.Command) error {
+	if !s.canGuard(before, after.Fleet()) {
 		return nil
 	}
-	return unguardedError(view.UnguardedByConfig(wanted, rendered), wanted, "add to the file")
-}
-
-// checkEditIsGuarded refuses a command's change of one segment that adds tenants without a guard. These
-// calls are upstream's, so only slim-cp's own command is refused.
-func (s *Service) checkEditIsGuarded(ctx context.Context, view *fsm.View, segment string, edit func([][2]string) [][2]string) error {
-	if !isOwnCommand(ctx) || view.Guard() != nil || !s.canGuard(view, view.Fleet()) {
-		return nil
+	switch command.GetPayload().(type) {
+	case *slimcppb.Command_SetFleetConfig:
+		return unguardedError(before.UnguardedIn(after), after.Fleet(), "add to the file")
+	case *slimcppb.Command_AddEdge, *slimcppb.Command_RemoveEdge, *slimcppb.Command_RemoveSegment:
+		return unguardedError(before.UnguardedIn(after), after.Fleet(), `first apply the output of "slim-cp topology show" with`)
 	}
-	return unguardedError(view.UnguardedByEdit(segment, edit), view.Fleet(), `first apply the output of "slim-cp topology show" with`)
+	return nil
 }
 
 // unguardedError returns the refusal of unguarded tenants, with the lines that a file lacks. It returns nil for nil.

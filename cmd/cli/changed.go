@@ -8,6 +8,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
@@ -34,12 +35,16 @@ func submitAndPrint[Request, Response any](
 	return cmp.Or(err, exit.IfHubsMissed(missedBy))
 }
 
-// withChanged returns a message with the key "changed" for its document, if a replica has reported that.
+// withChanged returns a message with the keys "changed" and "effects" for its document, as far as a replica has reported them.
 func withChanged(c *client.Client, message proto.Message) any {
+	keys := map[string]any{}
 	if changed, known := c.Changed(); known {
-		return output.Extend(message, map[string]any{"changed": changed})
+		keys["changed"] = changed
 	}
-	return message
+	if effects := c.Effects(); len(effects) > 0 {
+		keys["effects"] = xslices.Map(effects, documentOfEffect)
+	}
+	return output.Extend(message, keys)
 }
 
 // unchangedRemark returns what follows the sentence of a command that had nothing left to do.

@@ -40,6 +40,7 @@ slim-cp link list
 slim-cp link list --group berlin --all -o wide   # also pending and failed ones, and why
 slim-cp link add berlin paris
 slim-cp link add berlin rome --segment partners
+slim-cp link remove berlin paris --dry-run
 slim-cp link remove berlin paris
 slim-cp segment list
 slim-cp segment list --group berlin --verbose

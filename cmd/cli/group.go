@@ -57,15 +57,13 @@ func groupCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 
 func addGroupCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	var keepOld duration
-	var force bool
 	add := addSecretCommand(c, groupNoun(), func(command *cobra.Command, name, secret string) error {
-		request := &slimcppb.SetSecretRequest{Group: name, Secret: secret, KeepOldNanos: int64(keepOld), Force: force}
+		request := &slimcppb.SetSecretRequest{Group: name, Secret: secret, KeepOldNanos: int64(keepOld)}
+		request.Force, _ = command.Flags().GetBool("force") // A replica without the check needs it here.
 		// Print "set" and not "added": the response does not show whether the group already had a secret.
 		return submitAndPrint(c, printer, command, "add group "+name, request, client.API.SetSecret, "Secret of group '"+name+"' set", name)
 	})
 	add.Flags().Var(&keepOld, "keep-old", "let the previous secret stay valid for this long, such as 24h")
-	add.Flags().BoolVar(&force, "force", false,
-		"also end a secret that nodes use, and so their sessions and links, or bring back one that has been ended")
 	return add
 }
 

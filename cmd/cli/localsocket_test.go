@@ -88,7 +88,7 @@ func TestTwoClustersAtHand(t *testing.T) {
 		clitest.WantOutcome(t, runWords(line), exit.Done)
 	}
 	changes.Store(0)
-	clitest.WantOutcome(t, runWords("segment add s --server unix://"+client.LocalSocket), exit.Done)
+	clitest.WantOutcome(t, runWords("group allow a --server unix://"+client.LocalSocket), exit.Done)
 	t.Setenv("SLIM_CP_SERVER", devServer)
 	clitest.WantOutcome(t, runWords("segment add s"), exit.Done)
 	if changes.Load() != 1 || dev.calls() != 1 {

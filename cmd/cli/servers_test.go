@@ -58,6 +58,7 @@ func serveUnix(t *testing.T, s services) string {
 	server := grpc.NewServer()
 	controlplanepb.RegisterControlPlaneServiceServer(server, s)
 	slimcppb.RegisterClusterServiceServer(server, s)
+	registerChecks(server, s)
 	slimcppb.RegisterRowServiceServer(server, rowsOfEntries{entries: s})
 	stopped := make(chan struct{})
 	go func() {

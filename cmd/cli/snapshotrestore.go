@@ -33,8 +33,8 @@ func snapshotRestoreCommand(c *client.Client, printer *output.Printer) *cobra.Co
 		Long: "Replace the state of the cluster by a saved one, while it runs. Nodes stay connected and are brought to the restored state. " +
 			"Groups keep their present secrets. Changes in flight have an unknown outcome. A damaged file changes nothing. " +
 			"The leader first saves the present state, and the answer says where.\n\n" +
-			"Without --force it refuses the file of another cluster, and one that would take the last link of a connected group, " +
-			"or weaken the authentication of nodes, the guard or the rules for names.\n\n" +
+			"Without --force it refuses the file of another cluster, and one that would part groups in use, " +
+			"take routes from a running name, or weaken the authentication of nodes, the guard or the rules for names.\n\n" +
 			sourceHelp + " " + longWaitHelp,
 		Args: cmdline.NamedArgs("FILE"),
 		RunE: func(command *cobra.Command, args []string) error {
@@ -92,7 +92,11 @@ func (r *snapshotRestore) run(command *cobra.Command, file checkedSnapshot) erro
 func sendSnapshot(
 	ctx context.Context, api client.API, file io.Reader, options *slimcppb.RestoreOptions,
 ) (*slimcppb.RestoreSnapshotResponse, error) {
-	stream, err := api.RestoreSnapshot(ctx)
+	open := api.Restore
+	if options.GetForce() { // Then a leader without the check will do.
+		open = api.RestoreSnapshot
+	}
+	stream, err := open(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -111,5 +115,9 @@ func sendSnapshot(
 		}
 		part = &slimcppb.RestoreSnapshotRequest{Part: &slimcppb.RestoreSnapshotRequest_Data{Data: buffer[:n]}}
 	}
-	return stream.CloseAndRecv()
+	answer, err := stream.CloseAndRecv()
+	if client.LacksCheck(err) {
+		return nil, client.ErrNoCheck
+	}
+	return answer, err
 }

@@ -389,6 +389,7 @@ func serveUntil(t *testing.T, s services, options ...grpc.ServerOption) (string,
 	controlplanepb.RegisterControlPlaneServiceServer(server, s)
 	slimcppb.RegisterClusterServiceServer(server, s)
 	slimcppb.RegisterSiteServiceServer(server, s)
+	registerChecks(server, s)
 	if fleet, ok := s.(slimcppb.FleetServiceServer); ok {
 		slimcppb.RegisterFleetServiceServer(server, fleet)
 	}

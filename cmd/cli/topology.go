@@ -35,10 +35,10 @@ func topologyCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 		Long: "Activate the fleet configuration of a file, for all replicas and without a restart: " +
 			"topology, rules for names, enforced connection settings, registration authentication, limits and the timers of sessions. " +
 			"What the file leaves out falls back to its default. The rest of a replica's file is checked and not used.\n\n" +
-			"It prints each key that will change first. Without --force it refuses a file that would turn off the authentication of a group with nodes, " +
-			"end a secret that a node uses, take the last link of a connected group, " +
-			"remove the whole topology, remove ten links or more and more than half of them, drop all rules for names or the guard, " +
-			"separate groups by a guard whose trusted groups have no node, or refuse more than half of the announcements.\n\n" +
+			"It first prints each key that will change, and the effects. Without --force it refuses a file that would part groups in use, " +
+			"refuse a running name, end a secret that a node uses, or take a hub in use out of the guard; " +
+			"one that lacks the topology, the authentication, the rules or the guard that the fleet has; " +
+			"and a new rule that evidently matches nothing.\n\n" +
 			"In a fleet with sidecars or invitations, new segments that keep groups apart need the section guard.",
 		RunE: func(command *cobra.Command, _ []string) error {
 			if a.exitCode && !a.dryRun {
@@ -49,7 +49,7 @@ func topologyCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	}
 	addFileArgument(apply, &a.file)
 	apply.Flags().BoolVar(&a.force, "force", false,
-		"also apply a file that cuts groups off, or turns off their authentication, the rules or the guard")
+		"also apply a file that parts groups, refuses running names, or lacks a protecting section")
 	apply.Flags().BoolVar(&a.dryRun, "dry-run", false, "only print what would change; exit code 1 if that needs --force")
 	apply.Flags().BoolVar(&a.exitCode, "exit-code", false, "with --dry-run: exit code 4 if anything would change")
 	apply.Flags().Uint64Var(&a.ifIndex, "if-index", 0,
@@ -94,6 +94,9 @@ func (a *topologyApply) run(command *cobra.Command) error {
 	}
 	output.Warn(command, settings.Warnings...)
 	wanted := settings.Fleet()
+	if wanted.GetNames() == nil && settings.Names.Rules != nil { // "rules: []" deletes the last rule in so many words.
+		wanted.Names = &slimcppb.NameRules{}
+	}
 	if command.Flags().Changed("if-index") { // Check --if-index in the client too, since a dry run ignores it.
 		active, err := a.client.Fetch(command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.API.GetFleetConfig)
 		if err != nil {
@@ -110,6 +113,7 @@ func (a *topologyApply) run(command *cobra.Command) error {
 	if changes := changeLines(preview); a.printer.Format.IsHumanReadable() && len(changes) > 0 {
 		fmt.Fprint(command.OutOrStdout(), a.printer.DisplayText(command.OutOrStdout(), output.Indented("Fleet configuration changes:", changes)))
 	}
+	a.client.CheckChanges(&client.Check{Force: a.force})
 	request := &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: a.force, IfIndex: a.ifIndex}
 	answer, err := a.client.Submit(command, "apply "+a.file, request, client.API.ApplyFleetConfig)
 	if err != nil {

@@ -80,6 +80,7 @@ func slimCPCommands(options Options) []*cobra.Command {
 	nouns = append(nouns, contextCommand(printer), replicaConfigCommand(printer), troubleshootCommand())
 	for _, noun := range nouns {
 		printer.Format.AddFlag(noun, "o")
+		addChecks(noun, c, printer)
 		addExamples(noun, slimCPExamples)
 		makeInterruptible(noun, c, options.Offline)
 	}

@@ -166,7 +166,7 @@ func (s *segmentSource) instanceFor(group string) *segmentSource {
 // instance of a template may. g must come from Build.
 func (g *Graph) Regroup(group string, came bool) (after *Graph, othersChanged bool) {
 	e := g.expansion
-	e.rows, e.groups, e.hasRingCache = e.rows.IsoCopy(), slices.Clone(e.groups), nil
+	e.rows, e.groups, e.hasRingCache = copyOfFrozen(e.rows), slices.Clone(e.groups), nil
 	if at, _ := slices.BinarySearch(e.groups, group); came {
 		e.groups = slices.Insert(e.groups, at, group)
 	} else {
@@ -208,7 +208,7 @@ func (g *Graph) Regroup(group string, came bool) (after *Graph, othersChanged bo
 // rebuilt. g must come from Build, with segments that have different names and no templates.
 func (g *Graph) WithEdge(segment *slimcppb.Segment, a, b string) *Graph {
 	e, s := g.expansion, &segmentSource{name: segment.GetName(), config: segment}
-	e.rows, e.hasRingCache = e.rows.IsoCopy(), nil
+	e.rows, e.hasRingCache = copyOfFrozen(e.rows), nil
 	var graph *spt.Graph
 	g.rows.Ascend(indexRow{segmentSource: s}, func(old indexRow) bool {
 		if old.group == "" && old.name == s.name {

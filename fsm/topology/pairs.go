@@ -26,8 +26,15 @@ func NewPairs() Pairs {
 	return Pairs{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
 }
 
-// Copy returns an independent copy of the set, in O(1).
-func (p Pairs) Copy() Pairs { return Pairs{p.tree.IsoCopy()} }
+// Copy returns a copy of the set that may be changed, in O(1). The set itself must not be changed afterwards.
+func (p Pairs) Copy() Pairs { return Pairs{copyOfFrozen(p.tree)} }
+
+// copyOfFrozen returns a copy of a tree that never changes again. Unlike IsoCopy it does not write to
+// the tree, so several goroutines may copy one graph at once.
+func copyOfFrozen[T any](tree *btree.BTreeG[T]) *btree.BTreeG[T] {
+	header := *tree
+	return header.IsoCopy()
+}
 
 // Len returns twice the number of pairs, since each is stored in both orders.
 func (p Pairs) Len() int { return p.tree.Len() }

@@ -57,10 +57,7 @@ func usablePlusRootEdges(graph, usable *spt.Graph, blocked Pairs, root string) *
 	if len(cut) < 2 {
 		return usable
 	}
-	rest := NewPairs() // not blocked.Copy(): readers share blocked, and Copy would write to it
-	for a, b := range blocked.All() {
-		rest.Put(a, b, true)
-	}
+	rest := blocked.Copy()
 	for _, peer := range cut {
 		rest.Put(root, peer, false)
 	}

@@ -12,7 +12,8 @@ import (
 type Names struct {
 	// Report is true if the rules only report what they would reject, and change no route.
 	Report bool
-	Rules  []NameRule
+	// Rules is nil if the file has no list of rules, and empty if that list is.
+	Rules []NameRule
 }
 
 // NameRule is one rule for names. A nil list stands for every group.
@@ -71,6 +72,9 @@ func (n *Names) decode(v value) {
 }
 
 func (n *Names) decodeRules(v value) {
+	if !v.isNull() {
+		n.Rules = []NameRule{}
+	}
 	v.list("a list of rules {match: …, announce: […]}", func(item value) { n.Rules = append(n.Rules, item.nameRule()) })
 }
 

@@ -8,12 +8,8 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-const (
-	// maxPathNodes is how many nodes a message passes before its time to live runs out.
-	maxPathNodes = 6
-	// maxCheckedDestinations bounds how many groups of one channel are checked for paths that are too long.
-	maxCheckedDestinations = 4
-)
+// maxCheckedDestinations bounds how many groups of one channel are checked for paths that are too long.
+const maxCheckedDestinations = 4
 
 // checkNameClassPathLength returns a finding for the first path with too many nodes, among the paths
 // that a class of names shares.
@@ -45,7 +41,7 @@ func (c *checker) checkFirstMessagePathLength(w *serviceWalk, path []string) *Fi
 // checkPathLength returns a finding if messages over a path of groups would pass too many nodes before
 // they reach one of the names in records. The finding's subject is the group that they do not reach.
 func (c *checker) checkPathLength(messages string, path []string, records []*fsm.NameRecord) *Finding {
-	if 2*len(path) <= maxPathNodes { // A message passes at most two nodes in each group.
+	if 2*len(path) <= fsm.MaxPathNodes { // A message passes at most two nodes in each group.
 		return nil
 	}
 	count, first, record := c.countPathNodes(path, records)
@@ -53,14 +49,14 @@ func (c *checker) checkPathLength(messages string, path []string, records []*fsm
 		return nil // A link of the path is missing or lacks an end, which is a different fault.
 	}
 	from := "group " + path[0]
-	if group, ok := c.view.Group(path[0]); ok && group.Present > 1 && count <= maxPathNodes {
+	if group, ok := c.view.Group(path[0]); ok && group.Present > 1 && count <= fsm.MaxPathNodes {
 		count, from = count+1, "the peers of node "+first
 	}
-	if count <= maxPathNodes || slices.ContainsFunc(path, c.isReturning) {
+	if count <= fsm.MaxPathNodes || slices.ContainsFunc(path, c.isReturning) {
 		return nil
 	}
 	return groupFinding(slimcppb.Reason_REASON_PATH_TOO_LONG, path[len(path)-1], "%s from %s to %v would pass %d nodes (%s), and a message passes %d at most",
-		messages, from, record.Name, count, strings.Join(path, " → "), maxPathNodes).withGroups(path...).withRemedy("link the groups more directly")
+		messages, from, record.Name, count, strings.Join(path, " → "), fsm.MaxPathNodes).withGroups(path...).withRemedy("link the groups more directly")
 }
 
 // countPathNodes counts the nodes that a message passes from the first gateway of a path to the

@@ -48,7 +48,7 @@ func (c *checker) checkLostServices(node *fsm.Node) (found Findings) {
 func (c *checker) checkMultiGroupServices() (faults Findings) {
 	for service := range c.multiGroupServices() {
 		w := c.walkService(service)
-		if 2*w.maxGroupsPassed() > maxPathNodes { // A message passes at most two nodes in each group.
+		if 2*w.maxGroupsPassed() > fsm.MaxPathNodes { // A message passes at most two nodes in each group.
 			faults.add(c.firstFindingForCallerGroup(func(group string) *Finding { return c.checkFirstMessagePathLength(w, w.longestPath("", group)) }))
 		}
 		if !c.view.HasSeveralSegments() && !c.isGuardEnforced() {

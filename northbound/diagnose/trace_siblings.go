@@ -106,7 +106,7 @@ func (t *tracer) appendMisroutingNodes(faulty []string, wanted NamePattern, reco
 			}
 		}
 		for _, id := range entries[here] {
-			if len(exits) > 0 && !slices.Contains(exits, id) && len(t.SiblingHops) < maxPathNodes {
+			if len(exits) > 0 && !slices.Contains(exits, id) && len(t.SiblingHops) < fsm.MaxPathNodes {
 				t.SiblingHops = append(t.SiblingHops, SiblingHop{id, exits[0]})
 			}
 			for _, suspect := range t.misroutingCandidates(id, wanted, record, exits) {

@@ -3,7 +3,6 @@ package fleetdoc
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,9 +12,6 @@ import (
 	"github.com/slim-cp/slim-cp/internal/text/nearest"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
-
-// foreignWildcard matches the patterns of NATS, MQTT, SQL, URL templates, shells and regular expressions.
-var foreignWildcard = regexp.MustCompile(`[>#+%?|,{\[(^]|^(\.\.\.|_|:\w+|\$\d+)$`)
 
 // UnmatchedRuleWarnings warns about rules that match no announced name, but nearly match a name that no
 // other rule protects. Such a rule fails open: with Acme/Pay/*, anybody may announce acme/pay/ledger.
@@ -42,8 +38,8 @@ func UnmatchedRuleWarnings(view *fsm.View, rules *slimcppb.NameRules) (warnings 
 		if used[match] || len(parts) != 3 || len(warnings) == maxWarnings {
 			continue
 		}
-		if at := slices.IndexFunc(parts, foreignWildcard.MatchString); at >= 0 {
-			warnings = append(warnings, fmt.Sprintf(`rule %s matches no name: %q is taken literally, and the only wildcard is "*"`, match, parts[at]))
+		if part, found := namerules.ForeignWildcard(match); found {
+			warnings = append(warnings, fmt.Sprintf(`rule %s matches no name: %q is taken literally, and the only wildcard is "*"`, match, part))
 			continue
 		}
 		shape := [3]bool{parts[0] == "*" || parts[0] == config.GroupTemplate, parts[1] == "*", parts[2] == "*"}

@@ -17,10 +17,10 @@ func TestFileThatTakesTooMuchAwayIsPending(t *testing.T) {
 	for name, c := range map[string]struct{ before, after, lost string }{
 		"the file is empty":                  {none, empty, "it removes the whole topology"},
 		"the topology is empty":              {none, "topology: {}", "it removes the whole topology"},
-		"no authentication":                  {apiShared, empty, "it ends the authentication of group a, which has nodes"},
-		"a secret is dropped":                {apiShared, apiOther, "it ends the authentication of group a, which has nodes"},
-		"no authentication and no topology":  {shared, empty, "it ends the authentication of group a, which has nodes; it removes the whole topology"},
-		"no authentication, with a topology": {shared, none, "it ends the authentication of group a, which has nodes"},
+		"no authentication":                  {apiShared, empty, "it changes registration_auth from shared_secret to none"},
+		"a secret is dropped":                {apiShared, apiOther, "it evicts nodes, and so ends their sessions and links: a/n"},
+		"no authentication and no topology":  {shared, empty, "it removes the whole topology; it changes registration_auth from shared_secret to none"},
+		"no authentication, with a topology": {shared, none, "it changes registration_auth from shared_secret to none"},
 	} {
 		present := map[string]func(*replicatedState) *replica{
 			"SIGHUP": func(s *replicatedState) *replica {
@@ -140,7 +140,7 @@ func TestTemplateOfTheFile(t *testing.T) {
 	}
 	for bad, want := range map[string]string{
 		template("{% if groups %}x: 1{% endif %}"):  "until the topology is corrected: segments-template rendered invalid YAML",
-		template("{% if not groups %}x{% endif %}"): "until it is applied with slim-cp topology apply --force: segments-template rendered no segments",
+		template("{% if not groups %}x{% endif %}"): "until it is applied with slim-cp topology apply --force: it removes the whole topology, since segments-template",
 	} {
 		r.file = bad
 		r.Reload(t.Context())

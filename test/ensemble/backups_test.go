@@ -53,9 +53,9 @@ func TestARestoreOfTheWrongFileIsRefusedAndAForcedOneCanBeUndone(t *testing.T) {
 	e.operate("b", "snapshot", "save", empty)
 	e.addLinkedSites()
 	for _, flags := range []string{"", "--dry-run"} {
-		e.wantRefusal("snapshot restore "+empty+" "+flags, "takes the last link of groups berlin, hub", "--force")
+		e.wantRefusal("snapshot restore "+empty+" "+flags, "berlin↔hub", "--force")
 	}
-	e.says([]string{"snapshot", "restore", "--dry-run", "--force", empty}, "takes the last link", "Nothing was changed", "!To undo")
+	e.says([]string{"snapshot", "restore", "--dry-run", "--force", empty}, "parts groups that have a path", "Nothing was changed", "!To undo")
 	for _, place := range []string{"file", "url"} {
 		e.operate("b", "segment", "add", "made-just-before-"+place)
 		var answer struct{ Replaced map[string]string }
@@ -88,7 +88,7 @@ func TestTheNewestObjectNeedsForceToCutOffAConnectedGroup(t *testing.T) {
 	object := bucket.ObjectURL(stale, []byte(empty.String()), info, bucket.Origin{At: time.Now()})
 	storage.Store(object, []byte(empty.String()), time.Now())
 	for _, flags := range []string{"", "--dry-run"} {
-		e.wantRefusal("snapshot restore "+stale+" "+flags, "takes the last link of groups berlin, hub", "--force")
+		e.wantRefusal("snapshot restore "+stale+" "+flags, "berlin↔hub", "--force")
 	}
 
 	info.ClusterID = "rebuilt"

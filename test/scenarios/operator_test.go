@@ -23,6 +23,7 @@ func (r worldReader) Read(context.Context) (*fsm.View, error) { return r.View(),
 // noHeaders stands for the call of a client that does not read the answer's headers.
 type noHeaders struct{ grpc.ServerTransportStream }
 
+func (noHeaders) Method() string              { return "" }
 func (noHeaders) SetHeader(metadata.MD) error { return nil }
 
 func callContext(t *testing.T) context.Context {

@@ -20,6 +20,7 @@ type API struct {
 	slimcppb.MonitorServiceClient
 	slimcppb.SidecarServiceClient
 	slimcppb.RowServiceClient
+	slimcppb.ChangeServiceClient
 
 	server Endpoint
 }
@@ -34,6 +35,7 @@ func newAPI(connection *grpc.ClientConn, asked Endpoint) API {
 		slimcppb.NewMonitorServiceClient(connection),
 		slimcppb.NewSidecarServiceClient(connection),
 		slimcppb.NewRowServiceClient(connection),
+		slimcppb.NewChangeServiceClient(connection),
 		asked,
 	}
 }

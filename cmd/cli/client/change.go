@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -18,14 +19,23 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
-// Submit calls a unary RPC that changes state, with the request id and the retry of callForChange.
+// Submit calls a unary RPC that changes state, with the request id and the retry of callForChange. After
+// CheckChanges it has the replica check the change.
 func (c *Client) Submit[Request, Response any](
 	command *cobra.Command, action string, request *Request, call UnaryMethod[Request, Response],
 ) (answer *Response, err error) {
-	err = c.callForChange(command, action, func(ctx context.Context, api API) (err error) {
+	send := func(ctx context.Context, api API) (err error) {
 		answer, err = call(api, ctx, request)
 		return err
-	})
+	}
+	var options []grpc.DialOption
+	if c.check != nil {
+		options = append(options, grpc.WithChainUnaryInterceptor(c.check.intercept))
+	}
+	if c.check != nil && c.check.DryRun {
+		return nil, cmp.Or(c.Connect(command, 0, action, send, options...), ErrDryRun)
+	}
+	err = c.callForChange(command, action, send, options...)
 	return answer, err
 }
 
@@ -35,7 +45,7 @@ func (c *Client) Submit[Request, Response any](
 //
 // It attaches a request id, by which the control plane applies the change at most once. It retries once
 // if the replica was unavailable, as during an election.
-func (c *Client) callForChange(command *cobra.Command, action string, call func(context.Context, API) error) error {
+func (c *Client) callForChange(command *cobra.Command, action string, call func(context.Context, API) error, options ...grpc.DialOption) error {
 	progress := &Progress{}
 	c.ExpectChange()
 	unknown := false
@@ -57,7 +67,7 @@ func (c *Client) callForChange(command *cobra.Command, action string, call func(
 			return err
 		}
 		return attempt()
-	}, progress.DialOption())
+	}, append(options, progress.DialOption())...)
 	if err != nil && unknown {
 		return UnknownOutcomeError(err)
 	}

@@ -24,8 +24,9 @@ type Client struct {
 	flags         connectionFlags
 	dev           devFallback
 	report        changeReport
-	expectsChange bool // see ExpectChange
-	warnedOfFiles bool // true once the warnings about the client's files are printed
+	expectsChange bool   // see ExpectChange
+	check         *Check // nil for a command that is not checked
+	warnedOfFiles bool   // true once the warnings about the client's files are printed
 }
 
 // New returns a client for a program. It reads no file and opens no connection before the first call.

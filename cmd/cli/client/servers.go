@@ -104,7 +104,7 @@ func (s *serverPool) connection(at int) (*grpc.ClientConn, error) {
 
 // shouldFailOver reports whether a call that failed with err may be tried at another replica.
 func shouldFailOver(err error) bool {
-	return status.Code(err) == codes.Unavailable && !errors.As(err, new(*noFailoverError))
+	return (status.Code(err) == codes.Unavailable || errors.Is(err, ErrNoCheck)) && !errors.As(err, new(*noFailoverError))
 }
 
 // WithoutFailover marks the error of a call after which no other server may be tried.

@@ -69,7 +69,7 @@ func (s *source) bypasses() (found []string) {
 
 // lookalikes are the texts that match commandWithValue, and are no commands.
 var lookalikes = []string{
-	"slim-cp %x", "slim-cp fingerprint " + hole, "slim-cp link key 1/%d/%s", // inputs of hashes
+	"slim-cp %x", "slim-cp fingerprint " + hole, "slim-cp digest " + hole, "slim-cp link key 1/%d/%s", // inputs of hashes
 	"slim-cp " + hole + " " + hole, "slim-cp ", // the name of a CA, and a user agent
 	"use a context with your credentials, or sudo for " + hole,
 }

@@ -1550,8 +1550,7 @@ func (x *ConvergenceResponse) GetFailedReplicas() *Cause {
 type ApplyFleetConfigRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Config *FleetConfig           `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
-	// Apply even a destructive change, such as one that removes the authentication of groups that have
-	// nodes, the whole topology, or most links.
+	// Apply the configuration despite the effects that need force.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	// If not 0, the active configuration must have this index, as GetFleetConfig returned it.
 	IfIndex       uint64 `protobuf:"varint,3,opt,name=if_index,json=ifIndex,proto3" json:"if_index,omitempty"`
@@ -1918,13 +1917,14 @@ type PreviewFleetConfigResponse struct {
 	Index   uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"` // log index of the state that it was compared with
 	// What would change, in plain words, one fact per line.
 	Changes []string `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
-	// The destructive changes, which need force, in the same form.
+	// The effects that need force, in the same form.
 	Losses []string     `protobuf:"bytes,4,rep,name=losses,proto3" json:"losses,omitempty"`
 	Keys   []*KeyChange `protobuf:"bytes,5,rep,name=keys,proto3" json:"keys,omitempty"`
 	// Possible mistakes, one per line. There may be some even if nothing would change.
 	Warnings []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The lines of changes that say no more than keys does.
-	Summaries     []string `protobuf:"bytes,7,rep,name=summaries,proto3" json:"summaries,omitempty"`
+	Summaries     []string  `protobuf:"bytes,7,rep,name=summaries,proto3" json:"summaries,omitempty"`
+	Effects       []*Effect `protobuf:"bytes,8,rep,name=effects,proto3" json:"effects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2008,6 +2008,92 @@ func (x *PreviewFleetConfigResponse) GetSummaries() []string {
 	return nil
 }
 
+func (x *PreviewFleetConfigResponse) GetEffects() []*Effect {
+	if x != nil {
+		return x.Effects
+	}
+	return nil
+}
+
+// Effect is one kind of harm that a change does.
+type Effect struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // such as PATH_LOST
+	Text  string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"` // in plain words
+	// The first 100 pairs of groups, nodes, names, groups or settings that it hits, and the number of all.
+	Subjects     []string `protobuf:"bytes,3,rep,name=subjects,proto3" json:"subjects,omitempty"`
+	SubjectCount uint32   `protobuf:"varint,4,opt,name=subject_count,json=subjectCount,proto3" json:"subject_count,omitempty"`
+	// True if the change is refused for this effect, unless it is forced.
+	NeedsForce    bool `protobuf:"varint,5,opt,name=needs_force,json=needsForce,proto3" json:"needs_force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Effect) Reset() {
+	*x = Effect{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Effect) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Effect) ProtoMessage() {}
+
+func (x *Effect) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Effect.ProtoReflect.Descriptor instead.
+func (*Effect) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Effect) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Effect) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Effect) GetSubjects() []string {
+	if x != nil {
+		return x.Subjects
+	}
+	return nil
+}
+
+func (x *Effect) GetSubjectCount() uint32 {
+	if x != nil {
+		return x.SubjectCount
+	}
+	return 0
+}
+
+func (x *Effect) GetNeedsForce() bool {
+	if x != nil {
+		return x.NeedsForce
+	}
+	return false
+}
+
 type ClusterStatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2016,7 +2102,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2114,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2127,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 type ClusterStatusResponse struct {
@@ -2078,7 +2164,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +2176,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2189,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -2257,7 +2343,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2269,7 +2355,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2282,7 +2368,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReplicaStatus) GetReplicaId() string {
@@ -2450,7 +2536,7 @@ type EncryptionKeyIDs struct {
 
 func (x *EncryptionKeyIDs) Reset() {
 	*x = EncryptionKeyIDs{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2548,7 @@ func (x *EncryptionKeyIDs) String() string {
 func (*EncryptionKeyIDs) ProtoMessage() {}
 
 func (x *EncryptionKeyIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2561,7 @@ func (x *EncryptionKeyIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptionKeyIDs.ProtoReflect.Descriptor instead.
 func (*EncryptionKeyIDs) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EncryptionKeyIDs) GetIds() []string {
@@ -2493,7 +2579,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2591,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +2604,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 type InitResponse struct {
@@ -2533,7 +2619,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2631,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2644,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *InitResponse) GetClusterId() string {
@@ -2592,7 +2678,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2604,7 +2690,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2617,7 +2703,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *JoinClusterRequest) GetAddress() string {
@@ -2644,7 +2730,7 @@ type JoinProgress struct {
 
 func (x *JoinProgress) Reset() {
 	*x = JoinProgress{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +2742,7 @@ func (x *JoinProgress) String() string {
 func (*JoinProgress) ProtoMessage() {}
 
 func (x *JoinProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +2755,7 @@ func (x *JoinProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinProgress.ProtoReflect.Descriptor instead.
 func (*JoinProgress) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *JoinProgress) GetLine() string {
@@ -2722,7 +2808,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2734,7 +2820,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2747,7 +2833,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 type LeaveResponse struct {
@@ -2759,7 +2845,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2771,7 +2857,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2784,7 +2870,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LeaveResponse) GetReplicaId() string {
@@ -2803,7 +2889,7 @@ type RemoveReplicaRequest struct {
 
 func (x *RemoveReplicaRequest) Reset() {
 	*x = RemoveReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2901,7 @@ func (x *RemoveReplicaRequest) String() string {
 func (*RemoveReplicaRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2914,7 @@ func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RemoveReplicaRequest) GetReplica() string {
@@ -2846,7 +2932,7 @@ type RemoveReplicaResponse struct {
 
 func (x *RemoveReplicaResponse) Reset() {
 	*x = RemoveReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2858,7 +2944,7 @@ func (x *RemoveReplicaResponse) String() string {
 func (*RemoveReplicaResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2871,7 +2957,7 @@ func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 type AllowReplicaRequest struct {
@@ -2883,7 +2969,7 @@ type AllowReplicaRequest struct {
 
 func (x *AllowReplicaRequest) Reset() {
 	*x = AllowReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2895,7 +2981,7 @@ func (x *AllowReplicaRequest) String() string {
 func (*AllowReplicaRequest) ProtoMessage() {}
 
 func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2908,7 +2994,7 @@ func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaRequest.ProtoReflect.Descriptor instead.
 func (*AllowReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AllowReplicaRequest) GetName() string {
@@ -2926,7 +3012,7 @@ type AllowReplicaResponse struct {
 
 func (x *AllowReplicaResponse) Reset() {
 	*x = AllowReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2938,7 +3024,7 @@ func (x *AllowReplicaResponse) String() string {
 func (*AllowReplicaResponse) ProtoMessage() {}
 
 func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2951,7 +3037,7 @@ func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaResponse.ProtoReflect.Descriptor instead.
 func (*AllowReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 type PromoteReplicaRequest struct {
@@ -2963,7 +3049,7 @@ type PromoteReplicaRequest struct {
 
 func (x *PromoteReplicaRequest) Reset() {
 	*x = PromoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3061,7 @@ func (x *PromoteReplicaRequest) String() string {
 func (*PromoteReplicaRequest) ProtoMessage() {}
 
 func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3074,7 @@ func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PromoteReplicaRequest) GetReplica() string {
@@ -3006,7 +3092,7 @@ type PromoteReplicaResponse struct {
 
 func (x *PromoteReplicaResponse) Reset() {
 	*x = PromoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +3104,7 @@ func (x *PromoteReplicaResponse) String() string {
 func (*PromoteReplicaResponse) ProtoMessage() {}
 
 func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +3117,7 @@ func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 type DemoteReplicaRequest struct {
@@ -3043,7 +3129,7 @@ type DemoteReplicaRequest struct {
 
 func (x *DemoteReplicaRequest) Reset() {
 	*x = DemoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +3141,7 @@ func (x *DemoteReplicaRequest) String() string {
 func (*DemoteReplicaRequest) ProtoMessage() {}
 
 func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +3154,7 @@ func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DemoteReplicaRequest) GetReplica() string {
@@ -3086,7 +3172,7 @@ type DemoteReplicaResponse struct {
 
 func (x *DemoteReplicaResponse) Reset() {
 	*x = DemoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3098,7 +3184,7 @@ func (x *DemoteReplicaResponse) String() string {
 func (*DemoteReplicaResponse) ProtoMessage() {}
 
 func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3111,7 +3197,7 @@ func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 type TransferLeadershipRequest struct {
@@ -3124,7 +3210,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3222,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3235,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -3168,7 +3254,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3266,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3279,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -3211,7 +3297,7 @@ type FinalizeUpgradeRequest struct {
 
 func (x *FinalizeUpgradeRequest) Reset() {
 	*x = FinalizeUpgradeRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3223,7 +3309,7 @@ func (x *FinalizeUpgradeRequest) String() string {
 func (*FinalizeUpgradeRequest) ProtoMessage() {}
 
 func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3236,7 +3322,7 @@ func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 type FinalizeUpgradeResponse struct {
@@ -3248,7 +3334,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3260,7 +3346,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3273,7 +3359,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FinalizeUpgradeResponse) GetSchema() uint32 {
@@ -3300,7 +3386,7 @@ type SnapshotInfo struct {
 
 func (x *SnapshotInfo) Reset() {
 	*x = SnapshotInfo{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3312,7 +3398,7 @@ func (x *SnapshotInfo) String() string {
 func (*SnapshotInfo) ProtoMessage() {}
 
 func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3325,7 +3411,7 @@ func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInfo.ProtoReflect.Descriptor instead.
 func (*SnapshotInfo) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SnapshotInfo) GetClusterId() string {
@@ -3404,7 +3490,7 @@ type ReplacedState struct {
 
 func (x *ReplacedState) Reset() {
 	*x = ReplacedState{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3416,7 +3502,7 @@ func (x *ReplacedState) String() string {
 func (*ReplacedState) ProtoMessage() {}
 
 func (x *ReplacedState) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3429,7 +3515,7 @@ func (x *ReplacedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplacedState.ProtoReflect.Descriptor instead.
 func (*ReplacedState) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReplacedState) GetReplica() string {
@@ -3471,7 +3557,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3483,7 +3569,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3496,7 +3582,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SnapshotRecords) GetKind() string {
@@ -3523,7 +3609,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3535,7 +3621,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3548,7 +3634,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SaveSnapshotRequest) GetStale() bool {
@@ -3571,7 +3657,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3583,7 +3669,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3596,7 +3682,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SaveSnapshotResponse) GetPart() isSaveSnapshotResponse_Part {
@@ -3653,7 +3739,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +3751,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +3764,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RestoreSnapshotRequest) GetPart() isRestoreSnapshotRequest_Part {
@@ -3734,7 +3820,7 @@ type RestoreOptions struct {
 
 func (x *RestoreOptions) Reset() {
 	*x = RestoreOptions{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3832,7 @@ func (x *RestoreOptions) String() string {
 func (*RestoreOptions) ProtoMessage() {}
 
 func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3845,7 @@ func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreOptions.ProtoReflect.Descriptor instead.
 func (*RestoreOptions) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RestoreOptions) GetForce() bool {
@@ -3785,7 +3871,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3797,7 +3883,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3810,7 +3896,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RestoreSnapshotResponse) GetInfo() *SnapshotInfo {
@@ -3828,7 +3914,7 @@ type ListChangesRequest struct {
 
 func (x *ListChangesRequest) Reset() {
 	*x = ListChangesRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3840,7 +3926,7 @@ func (x *ListChangesRequest) String() string {
 func (*ListChangesRequest) ProtoMessage() {}
 
 func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3853,7 +3939,7 @@ func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListChangesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 type ListChangesResponse struct {
@@ -3865,7 +3951,7 @@ type ListChangesResponse struct {
 
 func (x *ListChangesResponse) Reset() {
 	*x = ListChangesResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3877,7 +3963,7 @@ func (x *ListChangesResponse) String() string {
 func (*ListChangesResponse) ProtoMessage() {}
 
 func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3890,7 +3976,7 @@ func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListChangesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListChangesResponse) GetChanges() []*ChangeRecord {
@@ -4030,7 +4116,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x10command_segments\x18\x04 \x03(\v2\x12.slimcp.v1.SegmentR\x0fcommandSegments\x12'\n" +
 	"\x0fcommand_secrets\x18\x05 \x03(\tR\x0ecommandSecrets\"K\n" +
 	"\x19PreviewFleetConfigRequest\x12.\n" +
-	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\"\xe2\x01\n" +
+	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\"\x8f\x02\n" +
 	"\x1aPreviewFleetConfigResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x18\n" +
@@ -4038,7 +4124,15 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x06losses\x18\x04 \x03(\tR\x06losses\x12(\n" +
 	"\x04keys\x18\x05 \x03(\v2\x14.slimcp.v1.KeyChangeR\x04keys\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x1c\n" +
-	"\tsummaries\x18\a \x03(\tR\tsummaries\"\x16\n" +
+	"\tsummaries\x18\a \x03(\tR\tsummaries\x12+\n" +
+	"\aeffects\x18\b \x03(\v2\x11.slimcp.v1.EffectR\aeffects\"\x92\x01\n" +
+	"\x06Effect\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1a\n" +
+	"\bsubjects\x18\x03 \x03(\tR\bsubjects\x12#\n" +
+	"\rsubject_count\x18\x04 \x01(\rR\fsubjectCount\x12\x1f\n" +
+	"\vneeds_force\x18\x05 \x01(\bR\n" +
+	"needsForce\"\x16\n" +
 	"\x14ClusterStatusRequest\"\xa8\x04\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
@@ -4325,7 +4419,7 @@ func file_proto_slimcp_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(Reason)(0),                        // 0: slimcp.v1.Reason
 	(SubjectKind)(0),                   // 1: slimcp.v1.SubjectKind
@@ -4351,45 +4445,46 @@ var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(*GetFleetConfigResponse)(nil),     // 21: slimcp.v1.GetFleetConfigResponse
 	(*PreviewFleetConfigRequest)(nil),  // 22: slimcp.v1.PreviewFleetConfigRequest
 	(*PreviewFleetConfigResponse)(nil), // 23: slimcp.v1.PreviewFleetConfigResponse
-	(*ClusterStatusRequest)(nil),       // 24: slimcp.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),      // 25: slimcp.v1.ClusterStatusResponse
-	(*ReplicaStatus)(nil),              // 26: slimcp.v1.ReplicaStatus
-	(*EncryptionKeyIDs)(nil),           // 27: slimcp.v1.EncryptionKeyIDs
-	(*InitRequest)(nil),                // 28: slimcp.v1.InitRequest
-	(*InitResponse)(nil),               // 29: slimcp.v1.InitResponse
-	(*JoinClusterRequest)(nil),         // 30: slimcp.v1.JoinClusterRequest
-	(*JoinProgress)(nil),               // 31: slimcp.v1.JoinProgress
-	(*LeaveRequest)(nil),               // 32: slimcp.v1.LeaveRequest
-	(*LeaveResponse)(nil),              // 33: slimcp.v1.LeaveResponse
-	(*RemoveReplicaRequest)(nil),       // 34: slimcp.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil),      // 35: slimcp.v1.RemoveReplicaResponse
-	(*AllowReplicaRequest)(nil),        // 36: slimcp.v1.AllowReplicaRequest
-	(*AllowReplicaResponse)(nil),       // 37: slimcp.v1.AllowReplicaResponse
-	(*PromoteReplicaRequest)(nil),      // 38: slimcp.v1.PromoteReplicaRequest
-	(*PromoteReplicaResponse)(nil),     // 39: slimcp.v1.PromoteReplicaResponse
-	(*DemoteReplicaRequest)(nil),       // 40: slimcp.v1.DemoteReplicaRequest
-	(*DemoteReplicaResponse)(nil),      // 41: slimcp.v1.DemoteReplicaResponse
-	(*TransferLeadershipRequest)(nil),  // 42: slimcp.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 43: slimcp.v1.TransferLeadershipResponse
-	(*FinalizeUpgradeRequest)(nil),     // 44: slimcp.v1.FinalizeUpgradeRequest
-	(*FinalizeUpgradeResponse)(nil),    // 45: slimcp.v1.FinalizeUpgradeResponse
-	(*SnapshotInfo)(nil),               // 46: slimcp.v1.SnapshotInfo
-	(*ReplacedState)(nil),              // 47: slimcp.v1.ReplacedState
-	(*SnapshotRecords)(nil),            // 48: slimcp.v1.SnapshotRecords
-	(*SaveSnapshotRequest)(nil),        // 49: slimcp.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),       // 50: slimcp.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),     // 51: slimcp.v1.RestoreSnapshotRequest
-	(*RestoreOptions)(nil),             // 52: slimcp.v1.RestoreOptions
-	(*RestoreSnapshotResponse)(nil),    // 53: slimcp.v1.RestoreSnapshotResponse
-	(*ListChangesRequest)(nil),         // 54: slimcp.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),        // 55: slimcp.v1.ListChangesResponse
-	(*SiblingFaults)(nil),              // 56: slimcp.v1.SiblingFaults
-	(*FleetConfig)(nil),                // 57: slimcp.v1.FleetConfig
-	(*Segment)(nil),                    // 58: slimcp.v1.Segment
-	(*PortCounters)(nil),               // 59: slimcp.v1.PortCounters
-	(*SnapshotSchedule)(nil),           // 60: slimcp.v1.SnapshotSchedule
-	(*CertificateExpiry)(nil),          // 61: slimcp.v1.CertificateExpiry
-	(*ChangeRecord)(nil),               // 62: slimcp.v1.ChangeRecord
+	(*Effect)(nil),                     // 24: slimcp.v1.Effect
+	(*ClusterStatusRequest)(nil),       // 25: slimcp.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),      // 26: slimcp.v1.ClusterStatusResponse
+	(*ReplicaStatus)(nil),              // 27: slimcp.v1.ReplicaStatus
+	(*EncryptionKeyIDs)(nil),           // 28: slimcp.v1.EncryptionKeyIDs
+	(*InitRequest)(nil),                // 29: slimcp.v1.InitRequest
+	(*InitResponse)(nil),               // 30: slimcp.v1.InitResponse
+	(*JoinClusterRequest)(nil),         // 31: slimcp.v1.JoinClusterRequest
+	(*JoinProgress)(nil),               // 32: slimcp.v1.JoinProgress
+	(*LeaveRequest)(nil),               // 33: slimcp.v1.LeaveRequest
+	(*LeaveResponse)(nil),              // 34: slimcp.v1.LeaveResponse
+	(*RemoveReplicaRequest)(nil),       // 35: slimcp.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil),      // 36: slimcp.v1.RemoveReplicaResponse
+	(*AllowReplicaRequest)(nil),        // 37: slimcp.v1.AllowReplicaRequest
+	(*AllowReplicaResponse)(nil),       // 38: slimcp.v1.AllowReplicaResponse
+	(*PromoteReplicaRequest)(nil),      // 39: slimcp.v1.PromoteReplicaRequest
+	(*PromoteReplicaResponse)(nil),     // 40: slimcp.v1.PromoteReplicaResponse
+	(*DemoteReplicaRequest)(nil),       // 41: slimcp.v1.DemoteReplicaRequest
+	(*DemoteReplicaResponse)(nil),      // 42: slimcp.v1.DemoteReplicaResponse
+	(*TransferLeadershipRequest)(nil),  // 43: slimcp.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 44: slimcp.v1.TransferLeadershipResponse
+	(*FinalizeUpgradeRequest)(nil),     // 45: slimcp.v1.FinalizeUpgradeRequest
+	(*FinalizeUpgradeResponse)(nil),    // 46: slimcp.v1.FinalizeUpgradeResponse
+	(*SnapshotInfo)(nil),               // 47: slimcp.v1.SnapshotInfo
+	(*ReplacedState)(nil),              // 48: slimcp.v1.ReplacedState
+	(*SnapshotRecords)(nil),            // 49: slimcp.v1.SnapshotRecords
+	(*SaveSnapshotRequest)(nil),        // 50: slimcp.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),       // 51: slimcp.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),     // 52: slimcp.v1.RestoreSnapshotRequest
+	(*RestoreOptions)(nil),             // 53: slimcp.v1.RestoreOptions
+	(*RestoreSnapshotResponse)(nil),    // 54: slimcp.v1.RestoreSnapshotResponse
+	(*ListChangesRequest)(nil),         // 55: slimcp.v1.ListChangesRequest
+	(*ListChangesResponse)(nil),        // 56: slimcp.v1.ListChangesResponse
+	(*SiblingFaults)(nil),              // 57: slimcp.v1.SiblingFaults
+	(*FleetConfig)(nil),                // 58: slimcp.v1.FleetConfig
+	(*Segment)(nil),                    // 59: slimcp.v1.Segment
+	(*PortCounters)(nil),               // 60: slimcp.v1.PortCounters
+	(*SnapshotSchedule)(nil),           // 61: slimcp.v1.SnapshotSchedule
+	(*CertificateExpiry)(nil),          // 62: slimcp.v1.CertificateExpiry
+	(*ChangeRecord)(nil),               // 63: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Explanation.reason:type_name -> slimcp.v1.Reason
@@ -4405,7 +4500,7 @@ var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	13, // 10: slimcp.v1.Finding.subject:type_name -> slimcp.v1.Subject
 	2,  // 11: slimcp.v1.Finding.impact:type_name -> slimcp.v1.Impact
 	13, // 12: slimcp.v1.Finding.related:type_name -> slimcp.v1.Subject
-	56, // 13: slimcp.v1.Finding.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	57, // 13: slimcp.v1.Finding.sibling_faults:type_name -> slimcp.v1.SiblingFaults
 	1,  // 14: slimcp.v1.Subject.kind:type_name -> slimcp.v1.SubjectKind
 	11, // 15: slimcp.v1.Summary.causes:type_name -> slimcp.v1.Cause
 	2,  // 16: slimcp.v1.Summary.impact:type_name -> slimcp.v1.Impact
@@ -4413,72 +4508,73 @@ var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	14, // 18: slimcp.v1.ConvergenceResponse.summary:type_name -> slimcp.v1.Summary
 	11, // 19: slimcp.v1.ConvergenceResponse.single_points_of_failure:type_name -> slimcp.v1.Cause
 	11, // 20: slimcp.v1.ConvergenceResponse.failed_replicas:type_name -> slimcp.v1.Cause
-	57, // 21: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	58, // 21: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
 	19, // 22: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	57, // 23: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
-	58, // 24: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
-	57, // 25: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	58, // 23: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
+	59, // 24: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
+	58, // 25: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
 	19, // 26: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	26, // 27: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
-	12, // 28: slimcp.v1.ClusterStatusResponse.advice:type_name -> slimcp.v1.Finding
-	12, // 29: slimcp.v1.ClusterStatusResponse.findings:type_name -> slimcp.v1.Finding
-	3,  // 30: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	59, // 31: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
-	0,  // 32: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
-	27, // 33: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
-	60, // 34: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
-	61, // 35: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
-	4,  // 36: slimcp.v1.ReplicaStatus.contact:type_name -> slimcp.v1.Contact
-	3,  // 37: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	48, // 38: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	47, // 39: slimcp.v1.SnapshotInfo.replaced:type_name -> slimcp.v1.ReplacedState
-	46, // 40: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	52, // 41: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	46, // 42: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	62, // 43: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	5,  // 44: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	6,  // 45: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	15, // 46: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	17, // 47: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	22, // 48: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	20, // 49: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
-	24, // 50: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	28, // 51: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	30, // 52: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	32, // 53: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	34, // 54: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	36, // 55: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	38, // 56: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	40, // 57: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	42, // 58: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	44, // 59: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	54, // 60: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	49, // 61: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	51, // 62: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	8,  // 63: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	8,  // 64: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	16, // 65: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	18, // 66: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	23, // 67: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	21, // 68: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
-	25, // 69: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	29, // 70: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	31, // 71: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	33, // 72: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	35, // 73: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	37, // 74: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	39, // 75: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	41, // 76: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	43, // 77: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	45, // 78: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	55, // 79: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	50, // 80: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	53, // 81: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	63, // [63:82] is the sub-list for method output_type
-	44, // [44:63] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	24, // 27: slimcp.v1.PreviewFleetConfigResponse.effects:type_name -> slimcp.v1.Effect
+	27, // 28: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
+	12, // 29: slimcp.v1.ClusterStatusResponse.advice:type_name -> slimcp.v1.Finding
+	12, // 30: slimcp.v1.ClusterStatusResponse.findings:type_name -> slimcp.v1.Finding
+	3,  // 31: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
+	60, // 32: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	0,  // 33: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
+	28, // 34: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
+	61, // 35: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
+	62, // 36: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
+	4,  // 37: slimcp.v1.ReplicaStatus.contact:type_name -> slimcp.v1.Contact
+	3,  // 38: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	49, // 39: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	48, // 40: slimcp.v1.SnapshotInfo.replaced:type_name -> slimcp.v1.ReplacedState
+	47, // 41: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	53, // 42: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	47, // 43: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	63, // 44: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	5,  // 45: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	6,  // 46: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	15, // 47: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	17, // 48: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	22, // 49: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	20, // 50: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	25, // 51: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	29, // 52: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	31, // 53: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	33, // 54: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	35, // 55: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	37, // 56: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	39, // 57: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	41, // 58: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	43, // 59: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	45, // 60: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	55, // 61: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	50, // 62: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	52, // 63: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	8,  // 64: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	8,  // 65: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	16, // 66: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	18, // 67: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	23, // 68: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	21, // 69: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	26, // 70: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	30, // 71: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	32, // 72: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	34, // 73: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	36, // 74: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	38, // 75: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	40, // 76: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	42, // 77: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	44, // 78: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	46, // 79: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	56, // 80: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	51, // 81: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	54, // 82: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	64, // [64:83] is the sub-list for method output_type
+	45, // [45:64] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }
@@ -4491,16 +4587,16 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 	file_proto_slimcp_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[20].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[21].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[24].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[26].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[41].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[45].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[22].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[25].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[27].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[42].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[46].OneofWrappers = []any{
 		(*SaveSnapshotResponse_Data)(nil),
 		(*SaveSnapshotResponse_Info)(nil),
 	}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[46].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[47].OneofWrappers = []any{
 		(*RestoreSnapshotRequest_Options)(nil),
 		(*RestoreSnapshotRequest_Data)(nil),
 	}
@@ -4510,7 +4606,7 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_cluster_proto_rawDesc), len(file_proto_slimcp_v1_cluster_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   51,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

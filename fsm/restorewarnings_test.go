@@ -29,8 +29,8 @@ func (h *history) setConfig(config *slimcppb.FleetConfig) {
 
 func TestARestoreThatCutsOrWeakensNeedsForce(t *testing.T) {
 	for want, older := range map[string]func(*slimcppb.FleetConfig){
-		"":                         func(c *slimcppb.FleetConfig) { c.Limits = &slimcppb.Limits{Groups: 77} },
-		"the last link of group b": func(c *slimcppb.FleetConfig) { c.Topology.Segments = c.Topology.Segments[:1] },
+		"":                     func(c *slimcppb.FleetConfig) { c.Limits = &slimcppb.Limits{Groups: 77} },
+		"to each other: b↔hub": func(c *slimcppb.FleetConfig) { c.Topology.Segments = c.Topology.Segments[:1] },
 		"from shared_secret to none": func(c *slimcppb.FleetConfig) {
 			c.RegistrationAuth, c.Secrets, c.Guard = NoAuth, nil, nil
 		},
@@ -85,31 +85,6 @@ func TestARestoreBringsNoUnguardedTenantsToSidecars(t *testing.T) {
 	}
 }
 
-func TestTheLastLinkOfAGroupInUseIsALoss(t *testing.T) {
-	for name, c := range map[string]struct {
-		hub    string
-		change func(h *history, a SessionName)
-		want   string
-	}{
-		"misspelt hub":              {"hbu", nil, "a hub other"},
-		"another hub":               {"other", nil, ""},
-		"a node that has no stream": {"hbu", func(h *history, a SessionName) { h.must(lostCommand(a)) }, "hub other"},
-		"a drained node":            {"hbu", func(h *history, _ SessionName) { h.must(drainCommand("a/n", true)) }, "hub other"},
-	} {
-		h := newHistoryOf(t, SchemaVersion)
-		h.must(topologyCommand(linksSegment(DefaultSegment, [2]string{"hub", "*"})))
-		h.register("hub", "n")
-		h.register("other", "n")
-		if a := h.register("a", "n"); c.change != nil {
-			c.change(h, a)
-		}
-		change := h.view().FleetChange(fleetWith(NoAuth, nil, linksSegment(DefaultSegment, [2]string{c.hub, "*"})), nil)
-		equal(t, name, strings.Join(change.Isolated, " "), c.want)
-		equal(t, name+": needs force", len(change.CommandLosses()) > 0, c.want != "")
-		equal(t, name+": losses for a replica's file", len(change.Losses()), 0)
-	}
-}
-
 func TestARestoreThatTurnsAuthenticationOnNeedsNoForce(t *testing.T) {
 	h := newHistoryOf(t, SchemaVersion)
 	h.setConfig(fleetWith(SharedSecret, nil))
@@ -141,17 +116,6 @@ func TestARestoreLinksByTheSegmentsThatItsTemplateHadRendered(t *testing.T) {
 	equal(t, "warnings", strings.Join(info.RestoreWarnings(), ""), "")
 }
 
-func TestAMisspeltHubIsALossWhileTheHubIsDown(t *testing.T) {
-	h := newHistory(t)
-	h.must(topologyCommand(linksSegment(DefaultSegment, [2]string{"hub", "*"})))
-	h.register("a", "n")
-	h.depart("hub/n", h.register("hub", "n"))
-	for hub, want := range map[string]string{"hbu": "a", "hub": ""} {
-		change := h.view().FleetChange(fleetWith(NoAuth, nil, linksSegment(DefaultSegment, [2]string{hub, "*"})), nil)
-		equal(t, hub, strings.Join(change.Isolated, " "), want)
-	}
-}
-
 func TestAMisspeltTrustedGroupIsALoss(t *testing.T) {
 	fleet := func(guard *slimcppb.Guard) *slimcppb.FleetConfig {
 		config := fleetWith(NoAuth, nil, linksSegment(DefaultSegment, [2]string{"hub-a", "*"}, [2]string{"hub-b", "*"}))
@@ -163,7 +127,7 @@ func TestAMisspeltTrustedGroupIsALoss(t *testing.T) {
 		before, after *slimcppb.Guard
 		want          string
 	}{
-		"one of two":    {both, &slimcppb.Guard{Trusted: []string{"hub-a", "hub_b"}}, "it turns the guard off at group hub-b"},
+		"one of two":    {both, &slimcppb.Guard{Trusted: []string{"hub-a", "hub_b"}}, "it turns the guard off at groups in use: hub-b"},
 		"a first guard": {nil, &slimcppb.Guard{Trusted: []string{"hub_a"}}, "so nothing would be guarded"},
 		"a later hub":   {both, &slimcppb.Guard{Trusted: []string{"hub-a", "hub-b", "hub-c"}}, ""},
 		"only reports":  {both, &slimcppb.Guard{Trusted: []string{"hub-a", "hub-b"}, Report: true}, ""},
@@ -173,7 +137,7 @@ func TestAMisspeltTrustedGroupIsALoss(t *testing.T) {
 		h.register("hub-a", "n")
 		h.register("hub-b", "n")
 		h.registerInner("a", "n")
-		got := strings.Join(h.view().FleetChange(fleet(c.after), nil).CommandLosses(), "; ")
+		got := strings.Join(h.effects(configCommand(fleet(c.after), ""), ByFile).NeedingForce().Lines(), "; ")
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: the losses are %q, want %q", name, got, c.want)
 		}
@@ -187,6 +151,7 @@ func TestARestoreNamesTheEvictionsOfAnotherCluster(t *testing.T) {
 		staging.must(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: group}}})
 	}
 	h.register("paris", "n")
-	want := `it evicts the nodes of group paris, which no later restore undoes: "slim-cp eviction list" names the way back`
-	equal(t, "losses", h.restore(snapshotBytes(t, staging.store)).Losses, []string{want})
+	equal(t, "losses", h.restore(snapshotBytes(t, staging.store)).Losses, []string{
+		"it evicts nodes, and so ends their sessions and links: paris/n", `no later restore undoes an eviction: "slim-cp eviction list" names the way back`,
+	})
 }

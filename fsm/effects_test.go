@@ -81,12 +81,17 @@ func TestAFileThatPartsGroupsInUseNeedsForce(t *testing.T) {
 			h.setConfig(linksOf(regions + " a-b"))
 			h.fail(h.between("a", "b"))
 		}, "PATH_LOST a↔b a↔i b↔h h↔i"},
+		"a failed link's replacement": {regions, "a-b a-h i-b", func(h *history, _ sessions) {
+			h.setConfig(linksOf(regions + " a-b"))
+			h.must(replaceCommand(h.fail(h.between("a", "b"))))
+		}, "PATH_LOST a↔b a↔i b↔h h↔i"},
 		"a mesh becomes a star":    {"*-*", "h-*", nil, ""},
 		"a node without a stream":  {regions, "h-i i-b", func(h *history, s sessions) { h.lose(s["a"]) }, "PATH_LOST a↔b a↔h a↔i"},
 		"a drained node":           {regions, "h-i i-b", func(h *history, _ sessions) { h.must(drainCommand("a/n", true)) }, ""},
 		"a departed site":          {regions, "h-i i-b", func(h *history, s sessions) { h.depart("a/n", s["a"]) }, ""},
 		"the hub is down":          {regions, "a-h h-x i-b", func(h *history, s sessions) { h.depart("h/n", s["h"]) }, "PATH_LOST a↔b a↔i"},
 		"its only partner is down": {"a-h", "a-x", func(h *history, s sessions) { h.depart("h/n", s["h"]) }, "PATH_LOST a↔h"},
+		"its partner sorts first":  {"i-h", "i-x", func(h *history, s sessions) { h.depart("h/n", s["h"]) }, "PATH_LOST h↔i"},
 		"the link is down":         {"a-b", "a-x", func(h *history, _ sessions) { h.cutLink("a", "b") }, "PATH_LOST a↔b"},
 		"the other hub is down":    {"h-a h-b i-a i-b", "i-a i-b h-i", func(h *history, s sessions) { h.depart("i/n", s["i"]) }, "PATH_LOST a↔b a↔h b↔h"},
 		"the other link is down":   {"a-b a-h b-h", "a-b b-h", func(h *history, _ sessions) { h.cutLink("a", "b") }, "PATH_LOST a↔b a↔h"},
@@ -206,6 +211,31 @@ func TestWhoMustForceAWeakerProtection(t *testing.T) {
 				t.Errorf("%s, from source %d: %+v", name, source, effects)
 			}
 		}
+	}
+}
+
+func TestANarrowerExportTakesOnlyCallersThatHadARoute(t *testing.T) {
+	const links = "h-a h-b" // Group c has no path to the name.
+	h, sessions := linkedFleet(t, "abch", links)
+	h.announce(sessions["a"], Name{C0: "org", C1: "a", C2: "app"})
+	config := linksOf(links)
+	config.Names = &slimcppb.NameRules{Rules: []*slimcppb.NameRule{{Match: "org/a/*", Export: only("h")}}}
+	equal(t, "the effects", inShort(h.effects(configCommand(config, ""), ByFile)), "CALLERS_LOST org/a/app (group b)")
+}
+
+func TestOnlyAHubWithNeighboursNeedsForceToLoseItsGuard(t *testing.T) {
+	for links, want := range map[string]string{
+		"h-a i-a": "HUB_UNGUARDED i",
+		"h-a":     "GUARD_WEAKENED turns the guard off at group i",
+	} {
+		trusting := func(hubs ...string) *slimcppb.FleetConfig {
+			config := linksOf(links)
+			config.Guard = &slimcppb.Guard{Trusted: hubs}
+			return config
+		}
+		h, _ := linkedFleet(t, "ahi", links)
+		h.setConfig(trusting("h", "i"))
+		equal(t, links, inShort(h.effects(configCommand(trusting("h"), ""), ByFile)), want)
 	}
 }
 

@@ -155,6 +155,34 @@ func TestAForcedChangeIsAuditedAndCanBeRetried(t *testing.T) {
 	}
 }
 
+func TestADryRunWithAUsedRequestIDProposesNothing(t *testing.T) {
+	f, request := regions(t), linkRemoval(t, "a", "h")
+	ctx := metadata.AppendToOutgoingContext(t.Context(), RequestIDKey, "once")
+	must.Value(f.operator(t).change(ctx, request))
+	index, dry := f.view().Index(), linkRemoval(t, "i", "b")
+	dry.DryRun = true
+	if answer, err := f.operator(t).change(ctx, dry); err != nil || len(answer.GetEffects()) == 0 || f.view().Index() != index {
+		t.Errorf("the answer is %v, %v, and the index has gone from %d to %d", answer, err, index, f.view().Index())
+	}
+}
+
+// laggingReader is a replica whose own view is old. Only a linearizable read has the latest state.
+type laggingReader struct {
+	Reader
+	applied *fsm.View
+}
+
+func (r laggingReader) View() *fsm.View { return r.applied }
+
+func TestAReplicaThatLagsChecksTheLatestState(t *testing.T) {
+	f := regions(t)
+	f.do(&slimcppb.AddEdge{Segment: "all", GroupA: "a", GroupB: "b"})
+	options := f.options()
+	options.Reader = laggingReader{options.Reader, f.view()}
+	must.Value(f.operator(t).change(t.Context(), linkRemoval(t, "a", "b")))
+	f.wantRefusal(t, func() error { return errorOf(dial(t, options).change(t.Context(), linkRemoval(t, "h", "i"))) }, "a↔b")
+}
+
 // slowProposer takes a moment for each command, as a log does.
 type slowProposer struct {
 	Proposer

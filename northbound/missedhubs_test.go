@@ -109,6 +109,24 @@ func TestAHubIsNamedAlsoOnceTheSiteHasDeparted(t *testing.T) {
 	}
 }
 
+func TestAHubIsNamedIfItHasAlsoMissedTheEndOfItsLinkToTheSite(t *testing.T) {
+	for isCutOffFirst, want := range map[bool][]string{true: {"hub/1"}, false: nil} {
+		f, ctx := hubWithSite(t)
+		if isCutOffFirst {
+			f.lose("hub/1")
+		}
+		config := proto.CloneOf(f.view().Fleet())
+		config.Topology.Segments = []*slimcppb.Segment{star("other-hub")}
+		f.do(&slimcppb.SetFleetConfig{Config: config})
+		if !isCutOffFirst {
+			f.lose("hub/1")
+		}
+		if answer, err := revokers["group evict"](ctx, f, NewService(f.options())); err != nil || !slices.Equal(answer.GetMissedBy(), want) {
+			t.Errorf("cut off before the new topology: %v: %v, missed by %q", isCutOffFirst, err, answer.GetMissedBy())
+		}
+	}
+}
+
 func TestAChangeThatEndsNoSecretNamesNoHub(t *testing.T) {
 	f, ctx := hubWithSite(t)
 	f.lose("hub/1")

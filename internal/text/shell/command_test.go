@@ -20,6 +20,7 @@ func TestCommandsAsPrinted(t *testing.T) {
 		{shell.Command("cd %s", "=ls"), "cd '=ls'"},
 		{shell.Command("cd %s", "n$(x)"), `cd n\$'(x)'`},
 		{shell.Command("cd %s", "a\nb"), `cd a$'\012'b`},
+		{shell.Command("cd %s", "a\xffb"), `cd a$'\377'b`}, // The API and JSON carry only valid UTF-8.
 		{shell.Command("cd %s", "a   b"), `cd 'a '' '' b'`},
 		{shell.Command("scp %s/* root@%s:", "a b", "c"), "scp 'a b'/* root@c:"},
 		{shell.Command("slim-cp link add %s %s --segment %s", "a", "b", "-s"), "slim-cp link add a b --segment -s"},

@@ -14,12 +14,8 @@ import (
 
 // This file remembers the secrets that groups have had, so that an ended one stays ended (protocol A14).
 
-const (
-	// SecretDigestBytes is the length of the hash by which the state recognises a secret.
-	SecretDigestBytes = 16
-	// maxPastSecrets is the most past secrets that the state remembers.
-	maxPastSecrets = 10_000
-)
+// SecretDigestBytes is the length of the hash by which the state recognises a secret.
+const SecretDigestBytes = 16
 
 // ErrSecretEnded is wrapped by the errors that refuse a secret which was removed or replaced, or has expired.
 var ErrSecretEnded = errors.New("the secret has been ended")
@@ -102,19 +98,9 @@ func (t *tables) secretsOf(group string) groupSecrets {
 type endedSecrets struct {
 	*tables
 	now time.Time
-	// groupsByDigest has the groups that have lost each recorded secret for good.
-	groupsByDigest map[string][]string
 }
 
-func (t *tables) endedSecretsAt(now time.Time) endedSecrets {
-	ended := endedSecrets{tables: t, now: now, groupsByDigest: map[string][]string{}}
-	for _, past := range t.pastSecrets {
-		if digest := string(past.GetDigest()); !past.GetSuspended() {
-			ended.groupsByDigest[digest] = append(ended.groupsByDigest[digest], past.GetGroup())
-		}
-	}
-	return ended
-}
+func (t *tables) endedSecretsAt(now time.Time) endedSecrets { return endedSecrets{t, now} }
 
 // has reports whether a secret has ended for its group. It also has if it has ended for another group and
 // is valid for none, since the machine that was locked out could return under this group's name.
@@ -129,7 +115,11 @@ func (e endedSecrets) hasBeside(own groupSecrets, secret *slimcppb.GroupSecret) 
 	}
 	var groups []string
 	for _, digest := range digestsOf(secret) {
-		groups = append(groups, e.groupsByDigest[digest]...)
+		for past := range e.pastSecrets.withDigest(digest) {
+			if !past.isSuspended {
+				groups = append(groups, past.group)
+			}
+		}
 	}
 	return slices.Contains(groups, secret.GetGroup()) || len(groups) > 0 && !e.isValidForAnyGroup(secret)
 }
@@ -151,9 +141,12 @@ func (t *tables) HasEnded(secret *slimcppb.GroupSecret, now time.Time) bool {
 
 // HasEndedSecrets reports whether the state remembers an ended secret of a group.
 func (t *tables) HasEndedSecrets(group string) bool {
-	return slices.ContainsFunc(t.pastSecrets, func(past *slimcppb.PastSecret) bool {
-		return past.GetGroup() == group && !past.GetSuspended()
-	})
+	for past := range t.pastSecrets.ofGroup(group) {
+		if !past.isSuspended {
+			return true
+		}
+	}
+	return false
 }
 
 // CheckCommandSecret returns ErrSecretEnded if a command's secret has ended by the time now.
@@ -176,79 +169,55 @@ type secretChange struct {
 // recordSecretChanges remembers the secrets that groups have lost, and forgets those that they have again.
 // A suspended secret ends with the next change of its group's secret.
 func (t *tables) recordSecretChanges(changes ...secretChange) {
-	if !t.RemembersSecrets() || len(changes) == 0 {
+	if !t.RemembersSecrets() {
 		return
 	}
-	changeOf := map[string]secretChange{}
 	for _, change := range changes {
-		changeOf[change.group] = change
-	}
-	all := make([]*slimcppb.PastSecret, 0, len(t.pastSecrets)+len(changes))
-	for _, past := range t.pastSecrets {
-		change, isChanged := changeOf[past.GetGroup()]
-		isPast := func(secret *slimcppb.GroupSecret) bool {
-			return slices.Contains(digestsOf(secret), string(past.GetDigest()))
+		for _, secret := range withOld(change.after.effective()) {
+			for _, digest := range digestsOf(secret) {
+				t.pastSecrets.delete(pastSecret{group: change.group, digest: digest})
+			}
 		}
-		switch {
-		case slices.ContainsFunc(withOld(change.after.effective()), isPast):
-		case isChanged && past.GetSuspended() && !change.suspends:
-			all = append(all, &slimcppb.PastSecret{Group: past.GetGroup(), Digest: past.GetDigest()})
-		default:
-			all = append(all, past)
+		if !change.suspends {
+			t.endSuspendedSecrets(change.group)
 		}
+		t.recordLostSecrets(change)
 	}
-	for _, change := range changes {
-		all = append(all, change.lostSecrets(t.meta.Clock)...)
-	}
-	t.pastSecrets = boundPastSecrets(all)
+	t.pastSecrets.bound()
 }
 
-// lostSecrets returns a record for each secret that the group had stored, and that does not count
-// afterwards. Only one that is valid at the time now can be suspended.
-func (c secretChange) lostSecrets(now time.Time) (lost []*slimcppb.PastSecret) {
+func (t *tables) endSuspendedSecrets(group string) {
+	var suspended []pastSecret
+	for past := range t.pastSecrets.ofGroup(group) {
+		if past.isSuspended {
+			suspended = append(suspended, past)
+		}
+	}
+	for _, past := range suspended {
+		past.isSuspended = false
+		t.pastSecrets.set(past)
+	}
+}
+
+// recordLostSecrets records each secret that the group had stored, and that does not count after a change.
+// Only one that is still valid can be suspended.
+func (t *tables) recordLostSecrets(c secretChange) {
 	for _, secret := range c.before.stored() {
 		if !containsSecret(withOld(c.after.effective()), secret) {
-			suspended := c.suspends && containsSecret(unexpired(c.before.effective(), now), secret)
-			lost = append(lost, &slimcppb.PastSecret{Group: c.group, Digest: []byte(digestsOf(secret)[0]), Suspended: suspended})
+			isSuspended := c.suspends && containsSecret(unexpired(c.before.effective(), t.meta.Clock), secret)
+			t.pastSecrets.add(c.group, digestsOf(secret)[0], isSuspended)
 		}
 	}
-	return lost
-}
-
-// boundPastSecrets returns a list with only the last record of each secret, and with at most maxPastSecrets.
-// It drops the oldest records of the groups that have the most, so a group that changes its secret every
-// hour does not push out the one stolen secret of another.
-func boundPastSecrets(all []*slimcppb.PastSecret) []*slimcppb.PastSecret {
-	type ranked struct{ position, newerOfGroup int }
-	var kept []ranked
-	seen, counts := map[[2]string]bool{}, map[string]int{}
-	for position, past := range slices.Backward(all) {
-		if key := [2]string{past.GetGroup(), string(past.GetDigest())}; !seen[key] {
-			kept = append(kept, ranked{position, counts[past.GetGroup()]})
-			seen[key] = true
-			counts[past.GetGroup()]++
-		}
-	}
-	if len(kept) > maxPastSecrets {
-		slices.SortStableFunc(kept, func(a, b ranked) int { return cmp.Compare(a.newerOfGroup, b.newerOfGroup) })
-		kept = kept[:maxPastSecrets]
-	}
-	slices.SortFunc(kept, func(a, b ranked) int { return cmp.Compare(a.position, b.position) })
-	var bounded []*slimcppb.PastSecret
-	for _, record := range kept {
-		bounded = append(bounded, all[record.position])
-	}
-	return bounded
 }
 
 func (v *validator) validatePastSecrets() {
-	if n := len(v.pastSecrets); n > maxPastSecrets || n > 0 && !v.RemembersSecrets() {
+	if n := v.pastSecrets.byGroup.len(); n > maxPastSecrets || n > 0 && !v.RemembersSecrets() {
 		v.addProblem("there are %d past secrets, which a state of schema %d cannot have", n, v.meta.ActiveSchema)
 	}
-	for _, past := range v.pastSecrets {
-		v.validateGroupName(past.GetGroup(), "a past secret")
-		if len(past.GetDigest()) != SecretDigestBytes {
-			v.addProblem("the digest of a past secret of group %q does not have %d bytes", past.GetGroup(), SecretDigestBytes)
+	for past := range scan(v.pastSecrets.byGroup) {
+		v.validateGroupName(past.group, "a past secret")
+		if len(past.digest) != SecretDigestBytes {
+			v.addProblem("the digest of a past secret of group %q does not have %d bytes", past.group, SecretDigestBytes)
 		}
 	}
 	for stored := range v.Secrets() {

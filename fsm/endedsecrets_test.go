@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // goldenEndedSecrets ends a secret with a digest and revives it, has a file replace a command's secret, and
@@ -68,7 +69,7 @@ func TestApplyRefusesAFileWithAnEndedSecret(t *testing.T) {
 	h.must(&slimcppb.Command{Payload: &slimcppb.Command_RemoveGroup{RemoveGroup: &slimcppb.RemoveGroup{Group: "a"}}})
 	h.reopen()
 	h.refuse(configCommand(config, ""), ErrSecretEnded)
-	equal(t, "past secrets of a redacted snapshot", len(h.view().Snapshot().Redacted().tables.pastSecrets), 0)
+	equal(t, "past secrets of a redacted snapshot", len(h.view().Snapshot().Redacted().tables.pastSecrets.list()), 0)
 }
 
 func TestAnImportRevivesNoSecret(t *testing.T) {
@@ -82,13 +83,18 @@ func TestAnImportRevivesNoSecret(t *testing.T) {
 
 func TestABusyGroupPushesOutNoPastSecretOfAnother(t *testing.T) {
 	all := []*slimcppb.PastSecret{{Group: "stolen", Digest: []byte("the oldest")}}
-	for i := range maxPastSecrets + 5 {
+	for i := range maxPastSecrets - 1 {
 		all = append(all, &slimcppb.PastSecret{Group: "busy", Digest: fmt.Append(nil, i)})
 	}
-	kept := boundPastSecrets(append(all, all[len(all)-1]))
-	equal(t, "count", len(kept), maxPastSecrets)
+	past := newPastSecrets(append(all, all[len(all)-1]))
+	past.bound()
+	equal(t, "the count at the bound", len(past.list()), maxPastSecrets)
+	past.add("busy", "the newest", false)
+	past.bound()
+	kept := past.list()
+	equal(t, "the counts beyond it", [2]int{len(kept), past.byDigest.len()}, [2]int{keptPastSecrets, keptPastSecrets})
 	equal(t, "the first", kept[0].GetGroup(), "stolen")
-	equal(t, "the oldest of the busy group", string(kept[1].GetDigest()), "6")
+	equal(t, "the oldest of the busy group", string(kept[1].GetDigest()), "1001")
 }
 
 func TestASnapshotWithImpossiblePastSecretsIsRefused(t *testing.T) {
@@ -101,9 +107,27 @@ func TestASnapshotWithImpossiblePastSecretsIsRefused(t *testing.T) {
 		"a short digest":  {endedSecretSchema, &slimcppb.PastSecret{Group: "a", Digest: digest[1:]}},
 		"a bad group":     {endedSecretSchema, &slimcppb.PastSecret{Group: "a/b", Digest: digest}},
 	} {
-		file := crafted(t, newHistoryOf(t, c.schema).view(), func(s *tables) { s.pastSecrets = []*slimcppb.PastSecret{c.past} })
+		file := crafted(t, newHistoryOf(t, c.schema).view(), func(s *tables) { s.pastSecrets = newPastSecrets([]*slimcppb.PastSecret{c.past}) })
 		if _, err := InspectSnapshot(bytes.NewReader(file)); !errors.Is(err, ErrSnapshot) {
 			t.Errorf("%s: got %v", what, err)
 		}
+	}
+}
+
+// BenchmarkNewSecret replaces the secrets of 200 groups, while the state remembers as many past ones as it can.
+func BenchmarkNewSecret(b *testing.B) {
+	h, count := newHistoryOf(b, SchemaVersion), 0
+	h.setConfig(fleetWith(SharedSecret, nil))
+	replace := func() {
+		count++
+		secret := &slimcppb.GroupSecret{Group: fmt.Sprint("g", count%200), Secret: fmt.Appendf(nil, "%032d", count)}
+		command := &slimcppb.Command{Generation: 1, Payload: &slimcppb.Command_AddGroup{AddGroup: &slimcppb.AddGroup{Secret: secret}}}
+		must.Succeed(b, h.store.Apply(h.view().Index()+1, h.view().meta.Term, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})[0].Err)
+	}
+	for range maxPastSecrets {
+		replace()
+	}
+	for b.Loop() {
+		replace()
 	}
 }

@@ -289,7 +289,7 @@ func TestEveryFieldIsHashed(t *testing.T) {
 		"pastSecrets": func() {
 			expectHashed(t, "pastSecrets", func(past *slimcppb.PastSecret) tables {
 				state := newTables()
-				state.pastSecrets = []*slimcppb.PastSecret{past}
+				state.pastSecrets = newPastSecrets([]*slimcppb.PastSecret{past})
 				return state
 			})
 		},

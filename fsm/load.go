@@ -193,7 +193,7 @@ func (l *loader) finish(external bool) error {
 	m.TreesChangedAt = timeFromProto(l.stateRecord.GetTreesChangedUnixNanos())
 	m.ImportedDatabase, m.ForeignIndex = l.stateRecord.GetImportedDatabase(), l.stateRecord.GetForeignIndex()
 	l.tables.membershipKeys, l.tables.lockouts = l.stateRecord.GetMembershipKeys(), l.stateRecord.GetLockouts()
-	l.tables.lineage, l.tables.pastSecrets = l.stateRecord.GetLineage(), l.stateRecord.GetPastSecrets()
+	l.tables.lineage, l.tables.pastSecrets = l.stateRecord.GetLineage(), newPastSecrets(l.stateRecord.GetPastSecrets())
 	l.tables.invitations, l.tables.nameLimit = l.stateRecord.GetInvitations(), l.stateRecord.GetNameLimit()
 	for kind, size := range l.tables.tableSizes() {
 		if read := l.recordsRead[kind]; read > size {

@@ -20,7 +20,7 @@ func (t *tables) dropEndedSecrets(present *View, options RestoreOptions) {
 			return false
 		}
 		// A snapshot of an older schema has no digests. importSecrets reports a secret that cannot be converted.
-		if len(secret.GetDigest()) == 0 && len(present.pastSecrets) > 0 && options.Secrets != nil {
+		if len(secret.GetDigest()) == 0 && present.pastSecrets.byGroup.len() > 0 && options.Secrets != nil {
 			if converted, err := options.Secrets(present, secret); err == nil && ended.has(converted) {
 				return true
 			}
@@ -53,13 +53,13 @@ func (t *tables) replaceSecrets(group string, secret *slimcppb.GroupSecret) {
 // restore takes away is only suspended, so that the restore of a wrong file can be undone.
 func (t *tables) mergePastSecrets(present *View) {
 	merged := *t
-	merged.meta, merged.pastSecrets = present.meta, slices.Concat(t.pastSecrets, present.pastSecrets)
+	merged.meta, merged.pastSecrets = present.meta, newPastSecrets(slices.Concat(t.pastSecrets.list(), present.pastSecrets.list()))
 	var changes []secretChange
 	for _, group := range append(withoutGroups(present.SecretGroups(), t.SecretGroups()), t.SecretGroups()...) {
 		changes = append(changes, secretChange{group: group, before: present.secretsOf(group), after: t.secretsOf(group), suspends: true})
 	}
 	merged.recordSecretChanges(changes...)
-	t.pastSecrets = boundPastSecrets(merged.pastSecrets)
+	t.pastSecrets = merged.pastSecrets
 }
 
 // groupsKeepingSecret returns the groups whose present secret outlasts the restore of the snapshot t. A

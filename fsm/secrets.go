@@ -165,7 +165,7 @@ func (s *Snapshot) Redacted() *Snapshot {
 		return &slimcppb.GroupSecret{Group: secret.GetGroup(), KeyId: redactedKeyID}
 	})
 	t.tokens, t.requestOrder, t.replicas = empty.tokens, empty.requestOrder, empty.replicas
-	t.nodes, t.pastSecrets = empty.nodes, nil
+	t.nodes, t.pastSecrets = empty.nodes, empty.pastSecrets
 	for node := range s.tables.Nodes() {
 		without := *node
 		without.Sessions, without.LastSession.Credential = slices.Clone(node.Sessions), ""

@@ -89,7 +89,7 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 			LeaderTerm:     t.meta.LeaderTerm, LeaderReplica: t.meta.LeaderReplica, LeaderBoot: t.meta.LeaderBoot,
 			TreesRevision: t.meta.TreesRevision, FleetRevision: t.meta.FleetRevision, MembershipKeys: t.membershipKeys,
 			TreesChangedUnixNanos: timeToProto(t.meta.TreesChangedAt),
-			ForeignIndex:          t.meta.ForeignIndex, Lineage: t.lineage, PastSecrets: t.pastSecrets,
+			ForeignIndex:          t.meta.ForeignIndex, Lineage: t.lineage, PastSecrets: t.pastSecrets.list(),
 			ImportedDatabase: t.meta.ImportedDatabase, Lockouts: t.lockouts, Invitations: t.invitations, NameLimit: t.nameLimit,
 		}
 		var described *service // a service is written once, with its first instance

@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"slices"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // This file says what a change would do, and which of that its author must force (protocol T5).
@@ -63,24 +65,24 @@ type effectRule struct {
 	advice string
 }
 
-const addSectionAdvice = "a file replaces the whole fleet configuration, so copy that section from \"slim-cp topology show\""
+const addSectionAdvice = `if the file lacks that section by mistake, copy it from "slim-cp topology show"`
 
 var effectRules = map[EffectKind]effectRule{
-	PathLost:            {"it parts groups that have a path to each other: %s", byOperator, "link them another way first"},
+	PathLost:            {"it parts groups that have a path to each other: %s", byOperator, "check the groups' names, or link them another way first"},
 	PathTooLong:         {"it makes paths longer than a message can travel: %s", byOperator, "link those groups more directly first"},
 	MostLinksRemoved:    {"it removes %s", ByOwnFile, ""},
 	TopologyRemoved:     {"it removes %s", ByFile | ByOwnFile, ""},
 	AnnouncementLost:    {"it ends the last announcement of %s", byOperator, ""},
 	AnnouncementRefused: {"it refuses running names: %s", byAnybody, "correct the rule's announce, or stop those applications first"},
 	CallersLost:         {"it takes callers from running names: %s", ByRestore, ""},
-	SessionEnded:        {"it evicts nodes, and so ends their sessions and links: %s", byAnybody, ""},
+	SessionEnded:        {"it ends the sessions and links of nodes: %s", byAnybody, ""},
 	SecretEnded:         {"it ends the secret, and so the sessions and links, of nodes: %s", byOperator, ""},
 	GroupLockedOut:      {"it leaves groups that have nodes without a secret: %s", byAnybody, "give them one, or remove them first"},
 	AuthRemoved:         {"it changes registration_auth from %s, which admits every node", byAnybody, addSectionAdvice},
 	AuthChanged:         {"it changes registration_auth from %s", ByRestore, ""},
 	GuardRemoved:        {"it removes %s", byAnybody, addSectionAdvice},
 	GuardsNothing:       {"no group in guard.trusted (%s) has a node, so nothing would be guarded", byAnybody, "check their spelling"},
-	HubUnguarded:        {"it turns the guard off at groups in use: %s", byOperator, "check the spelling of guard.trusted"},
+	HubUnguarded:        {"it leaves hubs in use without the guard: %s", byOperator, "check the spelling of guard.trusted"},
 	GuardWeakened:       {"it %s", ByRestore, ""},
 	RulesRemoved:        {"it removes %s", byAnybody, addSectionAdvice},
 	RuleWeakened:        {"it allows what the rule for %s forbids", ByRestore, ""},
@@ -103,6 +105,17 @@ func (e Effect) String() string {
 
 // Advice says how to reach the same end without the effect. It is empty if only force does.
 func (e Effect) Advice() string { return effectRules[e.Kind].advice }
+
+// maxSubjects bounds the subjects of an effect in a message of the API.
+const maxSubjects = 100
+
+// Proto returns the effect as the API has it.
+func (e Effect) Proto() *slimcppb.Effect {
+	return &slimcppb.Effect{
+		Kind: string(e.Kind), Text: e.String(), NeedsForce: e.NeedsForce,
+		Subjects: e.Subjects[:min(len(e.Subjects), maxSubjects)], SubjectCount: uint32(len(e.Subjects)),
+	}
+}
 
 // Effects is all that a change would do.
 type Effects []Effect

@@ -44,9 +44,18 @@ func (t *tables) groupsInUse() []string {
 }
 
 // isInUse reports whether a group has a node that may be passing messages, as one without a stream does
-// over the links that it has. A drained node is not in use, so that a hub can be retired.
+// over the links that it has. A drained node without applications is not in use, so that a hub can be retired.
 func (t *tables) isInUse(group string) bool {
-	return t.AnyMember(group, func(node *Node) bool { return node.State == NodePresent && !node.Drained() })
+	return t.AnyMember(group, func(node *Node) bool {
+		return node.State == NodePresent && (!node.Drained() || t.announcesNames(node.ID))
+	})
+}
+
+func (t *tables) announcesNames(nodeID string) bool {
+	for range t.NamesOf(nodeID) {
+		return true
+	}
+	return false
 }
 
 // compareWorkingPaths returns the pairs of groups between which messages arrive now, and would then have no
@@ -55,14 +64,18 @@ func (c *comparison) compareWorkingPaths(groups []string) (lost, tooLong [][2]st
 	for _, to := range groups {
 		was, will := c.before.graph.Forest([]string{to}), c.after.graph.Forest([]string{to})
 		for _, from := range groups {
-			nodes := c.before.countPathNodes(was.Path(from, to))
+			path := was.Path(from, to)
+			nodes := c.before.countPathNodes(path)
 			if nodes == 0 || nodes > MaxPathNodes {
 				continue
 			}
 			// In a group of several nodes, an application may be one node beyond the gateway.
 			beyond := min(c.after.countSiblingHops(from)+c.after.countSiblingHops(to), MaxPathNodes-nodes)
-			switch pair, nodes := [2]string{min(from, to), max(from, to)}, c.after.countPathNodes(will.Path(from, to)); {
-			case nodes == 0:
+			pair, next := [2]string{min(from, to), max(from, to)}, will.Path(from, to)
+			// The links of a hub that has died count as up for a while, so messages must not have to move to a silent one.
+			isNewAndSilent := func(group string) bool { return !slices.Contains(path, group) && !c.after.hasConnectedMember(group) }
+			switch nodes := c.after.countPathNodes(next); {
+			case nodes == 0 || slices.ContainsFunc(next, isNewAndSilent):
 				lost = append(lost, pair)
 			case nodes+beyond > MaxPathNodes:
 				tooLong = append(tooLong, pair)
@@ -116,7 +129,7 @@ func waysIn(graph *topology.Graph) *topology.Ways {
 // twice if its two links are on different nodes, or may yet be. The count is 0 if the path does not work.
 func (t *tables) countPathNodes(path []string) int {
 	for i := 1; i < len(path); i++ {
-		if t.Blocked(path[i-1], path[i]) {
+		if t.Blocked(path[i-1], path[i]) || t.LinksFull() && !t.pairs.has(pairOf(path[i-1], path[i])) {
 			return 0
 		}
 	}
@@ -132,6 +145,11 @@ func (t *tables) countPathNodes(path []string) int {
 		}
 	}
 	return count
+}
+
+func (t *tables) hasConnectedMember(group string) bool {
+	record, ok := t.Group(group)
+	return ok && record.Connected > 0
 }
 
 // countSiblingHops returns how often a message may pass from one node of a group to another: once or never.

@@ -68,6 +68,7 @@ func (c *comparison) compareEnforcedGuard() {
 		return
 	}
 	if len(was) == 0 {
+		c.findMisspeltHubs(will)
 		return
 	}
 	for _, group := range withoutGroups(was, will) {
@@ -82,6 +83,19 @@ func (c *comparison) compareEnforcedGuard() {
 	}
 	if pair := c.before.groupsJoinedIn(&c.after.tables); pair != nil {
 		c.add(GuardWeakened, "puts the tenants "+strings.Join(pair, " and ")+" into one segment")
+	}
+}
+
+// findMisspeltHubs finds the hubs that the first enforced guard leaves out, while it trusts a group that nobody
+// knows. Without that sign, a tenant that relays cannot be told from a hub.
+func (c *comparison) findMisspeltHubs(trusted []string) {
+	if len(withoutGroups(trusted, c.before.groupNames())) == 0 {
+		return
+	}
+	for _, group := range withoutGroups(c.before.groupsInUse(), trusted) {
+		if c.before.hasDialableNode(group) && c.before.graph.Relays(group) {
+			c.add(HubUnguarded, group)
+		}
 	}
 }
 

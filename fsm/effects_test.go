@@ -85,9 +85,14 @@ func TestAFileThatPartsGroupsInUseNeedsForce(t *testing.T) {
 			h.setConfig(linksOf(regions + " a-b"))
 			h.must(replaceCommand(h.fail(h.between("a", "b"))))
 		}, "PATH_LOST a↔b a↔i b↔h h↔i"},
-		"a mesh becomes a star":    {"*-*", "h-*", nil, ""},
-		"a node without a stream":  {regions, "h-i i-b", func(h *history, s sessions) { h.lose(s["a"]) }, "PATH_LOST a↔b a↔h a↔i"},
-		"a drained node":           {regions, "h-i i-b", func(h *history, _ sessions) { h.must(drainCommand("a/n", true)) }, ""},
+		"a mesh becomes a star":   {"*-*", "h-*", nil, ""},
+		"a node without a stream": {regions, "h-i i-b", func(h *history, s sessions) { h.lose(s["a"]) }, "PATH_LOST a↔b a↔h a↔i"},
+		"a drained node":          {regions, "h-i i-b", func(h *history, _ sessions) { h.must(drainCommand("a/n", true)) }, ""},
+		"a drained node with an application": {regions, "h-i i-b", func(h *history, s sessions) {
+			h.announce(s["a"], appName("app", 1))
+			h.must(drainCommand("a/n", true))
+		}, "PATH_LOST a↔b a↔h a↔i"},
+		"the other hub is silent":  {"h-a h-b i-a i-b", "i-a i-b h-i", func(h *history, s sessions) { h.lose(s["i"]) }, "PATH_LOST a↔b a↔h b↔h h↔i"},
 		"a departed site":          {regions, "h-i i-b", func(h *history, s sessions) { h.depart("a/n", s["a"]) }, ""},
 		"the hub is down":          {regions, "a-h h-x i-b", func(h *history, s sessions) { h.depart("h/n", s["h"]) }, "PATH_LOST a↔b a↔i"},
 		"its only partner is down": {"a-h", "a-x", func(h *history, s sessions) { h.depart("h/n", s["h"]) }, "PATH_LOST a↔h"},
@@ -113,6 +118,24 @@ func TestALinkThatNobodyCanDialIsNoPath(t *testing.T) {
 	equal(t, "without the hub's link", h.harm(linksOf("h-a a-b"), ByFile), "PATH_LOST a↔b b↔h")
 	h.setConfig(linksOf("a-b"))
 	equal(t, "without that link", h.harm(linksOf("a-x"), ByFile), "")
+}
+
+func TestALinkBeyondTheLimitIsNoPath(t *testing.T) {
+	h, _ := linkedFleet(t, "abh", "h-*")
+	moved := linksOf("a-*")
+	moved.Limits = &slimcppb.Limits{Links: 1}
+	equal(t, "the harm", h.harm(moved, ByFile), "PATH_LOST a↔b b↔h")
+}
+
+func TestTheFirstGuardNeedsForceIfItMisspellsAHub(t *testing.T) {
+	h, _ := linkedFleet(t, "hi", "h-* i-*")
+	h.registerInner("a", "n")
+	h.registerInner("b", "n")
+	for trusted, want := range map[string]bool{"h i_": true, "h i": false, "h i later": false, "h": false} {
+		config := linksOf("h-* i-*")
+		config.Guard = &slimcppb.Guard{Trusted: strings.Fields(trusted)}
+		equal(t, trusted, h.effects(configCommand(config, ""), ByFile).Has(HubUnguarded), want)
+	}
 }
 
 func TestAPathThatGetsTooLongNeedsForce(t *testing.T) {
@@ -193,6 +216,7 @@ func TestWhoMustForceAWeakerProtection(t *testing.T) {
 		"a narrower export":   {func(c config) { c.Names.Rules[0].Export = only() }, CallersLost, ByRestore},
 		"a misspelt owner":    {addRule(&slimcppb.NameRule{Match: "a/pay/*", Announce: only("a_")}), AnnouncementRefused, byAnybody},
 		"a foreign wildcard":  {addRule(&slimcppb.NameRule{Match: "a/pay/>", Announce: only("a")}), RuleMatchesNothing, byAnybody},
+		"another placeholder": {addRule(&slimcppb.NameRule{Match: "$GROUP/*/*"}), RuleMatchesNothing, byAnybody},
 		"another case":        {addRule(&slimcppb.NameRule{Match: "a/Pay/*", Announce: only("a")}), RuleMatchesNothing, byAnybody},
 		"a later service":     {addRule(&slimcppb.NameRule{Match: "a/pay2/*", Announce: only("a")}), "", 0},
 		"a running odd name":  {addRule(&slimcppb.NameRule{Match: "a/c++/*", Announce: only("a")}), "", 0},

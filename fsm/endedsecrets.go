@@ -149,6 +149,24 @@ func (t *tables) HasEndedSecrets(group string) bool {
 	return false
 }
 
+// unknownDigest stands for the secrets that a group may have lost before the state recorded them.
+var unknownDigest = string(make([]byte, SecretDigestBytes))
+
+// markUnknownSecrets records that each group which has ever been evicted may have lost a secret. It is for a
+// state of an older schema, which does not tell a removal from an eviction.
+func (t *tables) markUnknownSecrets() {
+	for record := range scan(t.evictionCounts) {
+		t.pastSecrets.add(record.group, unknownDigest, false)
+	}
+	t.pastSecrets.bound()
+}
+
+// mayHaveLostUnknownSecret reports whether a group may have lost a secret of which the state has no digest.
+func (t *tables) mayHaveLostUnknownSecret(group string) bool {
+	eviction, _ := t.Eviction(group, "")
+	return t.pastSecrets.byGroup.has(pastSecret{group: group, digest: unknownDigest}) || eviction.UntilSecret && !t.HasEndedSecrets(group)
+}
+
 // CheckCommandSecret returns ErrSecretEnded if a command's secret has ended by the time now.
 func (t *tables) CheckCommandSecret(secret *slimcppb.GroupSecret, now time.Time) error {
 	if !t.RemembersSecrets() || !t.HasEnded(secret, now) {

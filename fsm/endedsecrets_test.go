@@ -81,6 +81,20 @@ func TestAnImportRevivesNoSecret(t *testing.T) {
 	equal(t, "the secret", h.letterOfSecret(secret.GetGroup()), "")
 }
 
+func TestAFileDoesNotReviveASecretThatWasRemovedBeforeTheUpgrade(t *testing.T) {
+	h, stale := newHistoryOf(t, endedSecretSchema-1), fleetWith(SharedSecret, []string{"a"})
+	h.setConfig(stale)
+	h.must(&slimcppb.Command{Payload: &slimcppb.Command_RemoveGroup{RemoveGroup: &slimcppb.RemoveGroup{Group: "a"}}})
+	h.must(recordCommand("cp-1", endedSecretSchema))
+	h.must(finalizeCommand(endedSecretSchema))
+	h.refuse(configCommand(stale, ""), ErrSecretEnded)
+	fresh := &slimcppb.GroupSecret{Group: "a", Secret: bytes.Repeat([]byte("n"), MinSecretBytes)}
+	h.must(&slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: &slimcppb.AddGroup{Secret: fresh}}})
+	h.reopen()
+	h.refuse(configCommand(stale, ""), ErrSecretEnded)
+	h.setConfig(&slimcppb.FleetConfig{RegistrationAuth: SharedSecret, Secrets: []*slimcppb.GroupSecret{fresh}})
+}
+
 func TestABusyGroupPushesOutNoPastSecretOfAnother(t *testing.T) {
 	all := []*slimcppb.PastSecret{{Group: "stolen", Digest: []byte("the oldest")}}
 	for i := range maxPastSecrets - 1 {

@@ -115,9 +115,11 @@ func (e endedSecrets) checkEntry(change secretChange) error {
 				`write a new secret there, or delete the entry; only "slim-cp group add --force" makes it valid again`, errEndedEntry, group)
 		}
 	}
-	if eviction, _ := e.Eviction(group, ""); eviction.UntilSecret && !e.HasEndedSecrets(group) {
-		return fmt.Errorf(`%w of group %s, and cannot tell it from the one in the file: delete the entry, `+
-			`or first give the group a new secret with "slim-cp group add"`, errEndedEntry, group)
+	// A removal takes the group's entry out of the active configuration, so a file that still has it brings a new one.
+	isNew := change.before.ofFile == nil && !SameSecret(change.before.ofCommand, entry)
+	if isNew && e.mayHaveLostUnknownSecret(group) {
+		return fmt.Errorf(`%w of group %s before an upgrade, and cannot tell it from the one in the file: delete the entry, `+
+			`or give the group a new secret with "slim-cp group add", and write keep in the file`, errEndedEntry, group)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func TestGuardReversesALinkOnlyWhenItIsEnforced(t *testing.T) {
 	equal(t, "the link under report", h.between("a", "h").ID, old.ID)
 	enforce := h.guardCommand(false, "h", "not-there-yet")
 	equal(t, "the preview", h.view().FleetChange(h.after(enforce)).Lines(), []string{"links that turn, so that the tenant dials: 1: a↔h"})
-	equal(t, "the effects", inShort(h.effects(enforce, ByFile)), "PATH_LOST c↔h")
+	equal(t, "the effects", inShort(h.effects(enforce, ByFile)), "PATH_LOST c↔h; HUB_UNGUARDED a")
 	h.must(enforce)
 	h.reopen()
 	h.check()

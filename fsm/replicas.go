@@ -245,7 +245,11 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 		return Result{Err: schemaError("cluster", schema, a.knownSchema)}
 	}
 	hadFlowSchema, hadWitnessSchema, hadGuardSchema, hadTransitSchema := a.hasFlowSchema(), a.hasWitnessSchema(), a.hasGuardSchema(), a.hasTransitSchema()
+	rememberedSecrets := a.RemembersSecrets()
 	a.meta.ActiveSchema = schema
+	if a.RemembersSecrets() != rememberedSecrets {
+		a.markUnknownSecrets()
+	}
 	a.lineage = a.extendedLineage(a.commandTime())
 	if a.hasFlowSchema() != hadFlowSchema {
 		a.graph = a.buildGraph(a.presentGroups())

@@ -54,6 +54,9 @@ func (t *tables) replaceSecrets(group string, secret *slimcppb.GroupSecret) {
 func (t *tables) mergePastSecrets(present *View) {
 	merged := *t
 	merged.meta, merged.pastSecrets = present.meta, newPastSecrets(slices.Concat(t.pastSecrets.list(), present.pastSecrets.list()))
+	if present.RemembersSecrets() && !t.RemembersSecrets() {
+		merged.markUnknownSecrets()
+	}
 	var changes []secretChange
 	for _, group := range append(withoutGroups(present.SecretGroups(), t.SecretGroups()), t.SecretGroups()...) {
 		changes = append(changes, secretChange{group: group, before: present.secretsOf(group), after: t.secretsOf(group), suspends: true})

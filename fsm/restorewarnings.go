@@ -5,9 +5,9 @@ import "errors"
 // ErrDestructive is wrapped by the error for a restore that has effects that need force.
 var ErrDestructive = errors.New("the restore needs --force")
 
-// lossesOfRestore returns the effects that need force if the merged snapshot t replaces the present state, one line each.
-func (t *tables) lossesOfRestore(present *View) []string {
-	effects := EffectsOf(present, present.withSettingsOf(t), Change{Source: ByRestore}).NeedingForce()
+// lossesOfRestore returns the effects for which a restore needs force, one line each.
+func lossesOfRestore(all Effects) []string {
+	effects := all.NeedingForce()
 	if effects.Has(SessionEnded) {
 		return append(effects.Lines(), `no later restore undoes an eviction: "slim-cp eviction list" names the way back`)
 	}

@@ -127,7 +127,7 @@ func TestAMisspeltTrustedGroupIsALoss(t *testing.T) {
 		before, after *slimcppb.Guard
 		want          string
 	}{
-		"one of two":    {both, &slimcppb.Guard{Trusted: []string{"hub-a", "hub_b"}}, "it turns the guard off at groups in use: hub-b"},
+		"one of two":    {both, &slimcppb.Guard{Trusted: []string{"hub-a", "hub_b"}}, "without the guard: hub-b"},
 		"a first guard": {nil, &slimcppb.Guard{Trusted: []string{"hub_a"}}, "so nothing would be guarded"},
 		"a later hub":   {both, &slimcppb.Guard{Trusted: []string{"hub-a", "hub-b", "hub-c"}}, ""},
 		"only reports":  {both, &slimcppb.Guard{Trusted: []string{"hub-a", "hub-b"}, Report: true}, ""},
@@ -152,6 +152,6 @@ func TestARestoreNamesTheEvictionsOfAnotherCluster(t *testing.T) {
 	}
 	h.register("paris", "n")
 	equal(t, "losses", h.restore(snapshotBytes(t, staging.store)).Losses, []string{
-		"it evicts nodes, and so ends their sessions and links: paris/n", `no later restore undoes an eviction: "slim-cp eviction list" names the way back`,
+		"it ends the sessions and links of nodes: paris/n", `no later restore undoes an eviction: "slim-cp eviction list" names the way back`,
 	})
 }

@@ -15,13 +15,14 @@ import (
 // packedMethod is a method of Service that takes its request packed.
 type packedMethod func(*Service, context.Context, *anypb.Any) (proto.Message, error)
 
-// checkedMethods are the methods that Change can call. changeOf must know the command of each.
+// checkedMethods are the methods that Change can call. changeOf must know the command of each that has one.
 var checkedMethods = map[string]packedMethod{
 	controlplanepb.ControlPlaneService_AddSegment_FullMethodName:         packed((*Service).AddSegment),
 	controlplanepb.ControlPlaneService_RemoveSegment_FullMethodName:      packed((*Service).RemoveSegment),
 	controlplanepb.ControlPlaneService_AddTopologyLink_FullMethodName:    packed((*Service).AddTopologyLink),
 	controlplanepb.ControlPlaneService_RemoveTopologyLink_FullMethodName: packed((*Service).RemoveTopologyLink),
 	slimcppb.ClusterService_ApplyFleetConfig_FullMethodName:              packed((*Service).ApplyFleetConfig),
+	slimcppb.ClusterService_PreviewFleetConfig_FullMethodName:            packed((*Service).PreviewFleetConfig),
 	slimcppb.FleetService_ForgetNode_FullMethodName:                      packed((*Service).ForgetNode),
 	slimcppb.FleetService_ForgetGroup_FullMethodName:                     packed((*Service).ForgetGroup),
 	slimcppb.SiteService_SetSecret_FullMethodName:                        packed((*Service).SetSecret),

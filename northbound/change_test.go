@@ -58,7 +58,7 @@ func linkRemoval(t *testing.T, a, b string) *slimcppb.ChangeRequest {
 }
 
 func TestEachCheckedMethodHasADryRunAndIsRefusedOnlyForHarm(t *testing.T) {
-	tested := map[string]bool{}
+	tested := map[string]bool{slimcppb.ClusterService_PreviewFleetConfig_FullMethodName: true} // It is a dry run itself.
 	for _, c := range []struct {
 		method  string
 		request proto.Message
@@ -69,7 +69,7 @@ func TestEachCheckedMethodHasADryRunAndIsRefusedOnlyForHarm(t *testing.T) {
 		{controlplanepb.ControlPlaneService_AddSegment_FullMethodName, &controlplanepb.AddSegmentRequest{Name: "new"}, "", ""},
 		{controlplanepb.ControlPlaneService_AddTopologyLink_FullMethodName, &controlplanepb.AddTopologyLinkRequest{Segment: "all", DomainA: "a", DomainB: "b"}, "", ""},
 		{removeLinkMethod, &controlplanepb.RemoveTopologyLinkRequest{Segment: "all", DomainA: "a", DomainB: "h"}, fsm.PathLost, ""},
-		{removeLinkMethod, &controlplanepb.RemoveTopologyLinkRequest{Segment: "all", DomainA: "h", DomainB: "i"}, fsm.PathLost, "a↔b (link them"},
+		{removeLinkMethod, &controlplanepb.RemoveTopologyLinkRequest{Segment: "all", DomainA: "h", DomainB: "i"}, fsm.PathLost, "a↔b (check the"},
 		{removeSegmentMethod, &controlplanepb.RemoveSegmentRequest{Name: "all"}, fsm.PathLost, "a↔b, a↔h"},
 		{slimcppb.SiteService_RemoveSecret_FullMethodName, &slimcppb.RemoveSecretRequest{Group: "a"}, fsm.SessionEnded, ""},
 		{slimcppb.SiteService_RemoveSecret_FullMethodName, &slimcppb.RemoveSecretRequest{Group: "h"}, fsm.SessionEnded, "a↔b, a↔i"},
@@ -238,6 +238,20 @@ func TestChangeRefusesOtherMethodsRequestsAndRoles(t *testing.T) {
 	} {
 		if _, err := service.Change(caller.NewContext(t.Context(), caller.Caller{Role: caller.Operator}), request); status.Code(err) != want {
 			t.Errorf("%v: %v", request, err)
+		}
+	}
+}
+
+func TestARestoreThroughALeaderWithoutTheCheckIsRefused(t *testing.T) {
+	old := func(s *Service, server grpc.ServiceRegistrar) {
+		slimcppb.RegisterClusterServiceServer(authorizingRegistrar{server, s, s.forwardedCaller}, s)
+	}
+	for want, p := range map[codes.Code]*pair{codes.OK: newPair(t), codes.FailedPrecondition: newPairWith(t, old)} {
+		stream := must.Value(slimcppb.NewChangeServiceClient(p.connection).Restore(t.Context()))
+		_ = stream.Send(&slimcppb.RestoreSnapshotRequest{Part: &slimcppb.RestoreSnapshotRequest_Options{Options: &slimcppb.RestoreOptions{}}})
+		_ = stream.Send(&slimcppb.RestoreSnapshotRequest{Part: &slimcppb.RestoreSnapshotRequest_Data{Data: []byte("state")}})
+		if _, err := stream.CloseAndRecv(); status.Code(err) != want {
+			t.Errorf("got %v, want %v", err, want)
 		}
 	}
 }

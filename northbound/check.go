@@ -127,7 +127,8 @@ func (s *Service) describeEffects(view *fsm.View, command *slimcppb.Command, eff
 		if effect.Kind == fsm.SecretEnded && effect.NeedsForce {
 			advice = s.adviceToKeepSecret(view, command)
 		}
-		if effect.NeedsForce && advice != "" {
+		// Other links are no cure for a path that ends with a secret.
+		if effect.NeedsForce && advice != "" && (effect.Kind == fsm.SecretEnded || !effects.Has(fsm.SecretEnded)) {
 			line += " (" + advice + ")"
 		}
 		lines = append(lines, line)
@@ -135,17 +136,11 @@ func (s *Service) describeEffects(view *fsm.View, command *slimcppb.Command, eff
 	return lines
 }
 
-// maxSubjects bounds the subjects of an effect in a response.
-const maxSubjects = 100
-
 // effectMessages returns effects as the API has them.
 func (s *Service) effectMessages(view *fsm.View, command *slimcppb.Command, effects fsm.Effects) (messages []*slimcppb.Effect) {
 	for i, text := range s.describeEffects(view, command, effects) {
-		effect := effects[i]
-		messages = append(messages, &slimcppb.Effect{
-			Kind: string(effect.Kind), Text: text, NeedsForce: effect.NeedsForce,
-			Subjects: atMost(effect.Subjects, maxSubjects), SubjectCount: uint32(len(effect.Subjects)),
-		})
+		messages = append(messages, effects[i].Proto())
+		messages[i].Text = text
 	}
 	return messages
 }

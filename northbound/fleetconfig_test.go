@@ -215,7 +215,7 @@ func TestApplyTemplate(t *testing.T) {
 		`syntax error: undefined value: "x": known are groups and the variables of loops (in segments-template:1)`)
 	wantStatus(t, apply("x: 1", true), codes.InvalidArgument, "segments-template rendered invalid YAML: line 1: expected a list of segments")
 	wantStatus(t, apply("[]", false), codes.FailedPrecondition, "it needs --force: it parts groups that have a path to each other: a↔b "+
-		"(link them another way first); it removes the whole topology, since segments-template rendered no segments")
+		"(check the groups' names, or link them another way first); it removes the whole topology, since segments-template rendered no segments")
 	_, err = operator.PreviewFleetConfig(t.Context(), &slimcppb.PreviewFleetConfigRequest{Config: document("x: 1")})
 	wantStatus(t, err, codes.InvalidArgument, "segments-template rendered invalid YAML: line 1: expected a list of segments")
 	if f.view().ConfigManaged() && fsm.UsesTemplate(f.view().Fleet()) {

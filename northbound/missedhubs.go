@@ -8,6 +8,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
 // This file finds the hubs that have missed a revocation or an eviction (protocol A15).
@@ -39,9 +40,8 @@ func (r revocation) hubs() (hubs []*fsm.Node) {
 		if node.State != fsm.NodePresent || !sidecarAcceptsLinks(node) {
 			continue
 		}
-		// The list of a hub that is cut off is as old as its last session.
-		mayHaveChanged := node.LastSession.Index < r.before.FleetRevision() || fsm.UsesTemplate(r.before.Fleet())
-		hasOtherTopology := diagnose.IsCutOff(node) && mayHaveChanged
+		// The list of a hub that hears nothing is as old as the last change that the hub has confirmed.
+		hasOtherTopology := max(node.Acked, node.AckedEarlier) < max(r.before.TreesRevision(), r.before.FleetRevision())
 		admits := func(group string) bool {
 			return group != node.Group && (hasOtherTopology || graph.Allowed(node.Group, group))
 		}
@@ -68,7 +68,7 @@ func (s *Service) hubsMissing(ctx context.Context, r revocation) []string {
 			ids[i] = hub.ID
 		case hub.Connected():
 			asking.Go(func() {
-				if _, err := s.nodes.ListConnections(ctx, hub.ID); err != nil {
+				if s.askHub(ctx, hub.ID) != nil {
 					ids[i] = hub.ID
 				}
 			})
@@ -76,4 +76,18 @@ func (s *Service) hubsMissing(ctx context.Context, r revocation) []string {
 	}
 	asking.Wait()
 	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
+}
+
+// askHub returns an error unless a hub answers a request. Only the leader can ask a node. A follower calls it in
+// its own name, since a site that redeems an invitation has no role.
+func (s *Service) askHub(ctx context.Context, id string) error {
+	conn, err := s.leaderConn(ctx, true)
+	switch {
+	case err != nil:
+	case conn == nil:
+		_, err = s.nodes.ListConnections(ctx, id)
+	default:
+		_, err = controlplanepb.NewControlPlaneServiceClient(conn).ListConnections(ctx, &controlplanepb.Node{Id: id})
+	}
+	return err
 }

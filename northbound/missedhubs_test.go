@@ -3,6 +3,7 @@ package northbound
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -110,19 +111,32 @@ func TestAHubIsNamedAlsoOnceTheSiteHasDeparted(t *testing.T) {
 }
 
 func TestAHubIsNamedIfItHasAlsoMissedTheEndOfItsLinkToTheSite(t *testing.T) {
-	for isCutOffFirst, want := range map[bool][]string{true: {"hub/1"}, false: nil} {
-		f, ctx := hubWithSite(t)
-		if isCutOffFirst {
-			f.lose("hub/1")
-		}
-		config := proto.CloneOf(f.view().Fleet())
-		config.Topology.Segments = []*slimcppb.Segment{star("other-hub")}
-		f.do(&slimcppb.SetFleetConfig{Config: config})
-		if !isCutOffFirst {
-			f.lose("hub/1")
-		}
-		if answer, err := revokers["group evict"](ctx, f, NewService(f.options())); err != nil || !slices.Equal(answer.GetMissedBy(), want) {
-			t.Errorf("cut off before the new topology: %v: %v, missed by %q", isCutOffFirst, err, answer.GetMissedBy())
+	for state, want := range map[string][]string{"cut off before": {"hub/1"}, "silent before": {"hub/1"}, "cut off afterwards": nil} {
+		for _, isByCommand := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				f, ctx := hubWithSite(t)
+				config := proto.CloneOf(f.view().Fleet())
+				config.Topology.Segments = []*slimcppb.Segment{star("other-hub")}
+				var unlink proto.Message = &slimcppb.SetFleetConfig{Config: config}
+				if isByCommand {
+					config.Topology = nil
+					f.do(unlink)
+					f.do(&slimcppb.AddEdge{Segment: fsm.DefaultSegment, GroupA: "a", GroupB: "hub"})
+					unlink = &slimcppb.RemoveEdge{Segment: fsm.DefaultSegment, GroupA: "a", GroupB: "hub"}
+				}
+				if f.confirmAll(); state == "cut off before" {
+					f.lose("hub/1")
+				}
+				if f.do(unlink); state == "cut off afterwards" {
+					f.confirmAll()
+					f.lose("hub/1")
+				}
+				options := f.options()
+				options.Nodes = &table{hangs: true}
+				if answer, err := revokers["group evict"](ctx, f, NewService(options)); err != nil || !slices.Equal(answer.GetMissedBy(), want) {
+					t.Errorf("%s, by a command: %v: %v, missed by %q", state, isByCommand, err, answer.GetMissedBy())
+				}
+			})
 		}
 	}
 }
@@ -157,5 +171,20 @@ func TestOnlyAForcedCommandRevivesASecret(t *testing.T) {
 	again.Force = true
 	if answer, err := s.SetSecret(ctx, again); err != nil || !strings.Contains(strings.Join(answer.GetNotes(), "\n"), "had been ended") {
 		t.Errorf("forced: %v, %v", answer, err)
+	}
+}
+
+func TestAFollowerAsksAHubThroughTheLeader(t *testing.T) {
+	p := newPair(t)
+	f, _ := twoGroups(t)
+	options := f.options()
+	options.Cluster, options.Nodes = p.follower, &table{err: errors.New("a follower asks no node")}
+	node, follower := slices.Collect(f.view().Nodes())[0].ID, NewService(options)
+	roleless := caller.NewContext(t.Context(), caller.Caller{Name: "a site that joins"})
+	if err := follower.askHub(roleless, node); err != nil {
+		t.Errorf("a node that answers: %v", err)
+	}
+	if p.nodes.err = errors.New("silent"); follower.askHub(roleless, node) == nil {
+		t.Error("a silent node has answered")
 	}
 }

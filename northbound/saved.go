@@ -18,6 +18,9 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/text/shorten"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"google.golang.org/grpc/codes"
+
+	"google.golang.org/grpc/status"
 )
 
 const (
@@ -277,6 +280,10 @@ func (s *Service) forwardRestore(conn *grpc.ClientConn, from restoreStream) (*sl
 		}
 	}
 	response, err := to.CloseAndRecv()
+	if status.Code(err) == codes.Unimplemented {
+		return nil, s.grpcStatusOf(errorWithText(errNeedsForce, "the leader is too old to check a restore: "+
+			`let an upgraded replica lead with "slim-cp cluster transfer-leader NAME", or restore with --force`))
+	}
 	if err != nil {
 		headers, _ := to.Header()
 		if err = classifyLeaderError(err, headers); errors.As(err, new(*leaderTransportError)) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
-	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 )
 
@@ -42,7 +41,7 @@ func withChanged(c *client.Client, message proto.Message) any {
 		keys["changed"] = changed
 	}
 	if effects := c.Effects(); len(effects) > 0 {
-		keys["effects"] = xslices.Map(effects, documentOfEffect)
+		keys["effects"] = effectDocuments(effects)
 	}
 	return output.Extend(message, keys)
 }

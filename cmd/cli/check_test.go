@@ -70,7 +70,7 @@ func runAt(t *testing.T, server, line string) clitest.Outcome {
 func TestEveryCheckedCommandHasADryRunThatChangesNothing(t *testing.T) {
 	isolate(t)
 	arguments := map[string]string{"link": "a b", "group add": "a " + strings.Repeat("s", 32), "group invite": "a --address cp.example:1"}
-	for _, path := range slices.Concat(refusableCommands, neverRefusedCommands) {
+	for path := range checkedCommands {
 		noun, _, _ := strings.Cut(path, " ")
 		given := arguments[path] + arguments[noun]
 		if given == "" {
@@ -122,9 +122,32 @@ func TestAReplicaWithoutTheCheckMakesOnlyForcedAndHarmlessChanges(t *testing.T) 
 			t.Errorf("%s: %d calls, and %+v", line, s.calls(), got)
 		}
 	}
-	old, upgraded := &checker{isOld: true}, &checker{}
-	clitest.WantOutcome(t, runAt(t, serve(t, old)+","+serve(t, upgraded), "link remove a b"), exit.Done)
-	if old.calls() != 0 || upgraded.calls() != 1 {
-		t.Errorf("the old replica has %d calls, and the upgraded one %d", old.calls(), upgraded.calls())
+}
+
+func TestACommandPrefersTheReplicaThatHasTheCheck(t *testing.T) {
+	isolate(t)
+	clitest.WriteFile(t, "fleet.yaml", "{}")
+	clitest.WriteFile(t, "state", string(savedState(t)))
+	for _, line := range []string{"link remove a b", "link remove a b --force", "link add a b", "topology apply fleet.yaml --force", "snapshot restore state"} {
+		old, upgraded := &checker{isOld: true}, &checker{}
+		clitest.WantOutcome(t, runAt(t, serve(t, old)+","+serve(t, upgraded), line), exit.Done)
+		if slices.ContainsFunc(old.methods, func(method string) bool { return !strings.HasPrefix(method, "Get") }) || upgraded.calls() == 0 {
+			t.Errorf("%s: the old replica got %q, and the upgraded one %q", line, old.methods, upgraded.methods)
+		}
+	}
+}
+
+func TestAReplicaWithoutTheCheckPassesOnlyAnUnchangedOrForcedFile(t *testing.T) {
+	isolate(t)
+	clitest.WriteFile(t, "fleet.yaml", "{}")
+	for _, isChanged := range []bool{false, true} {
+		for _, flags := range []string{"", "--dry-run", "--force"} {
+			s := &checker{isOld: true}
+			s.preview = &slimcppb.PreviewFleetConfigResponse{Changed: isChanged}
+			got := runAt(t, serve(t, s), "topology apply fleet.yaml "+flags)
+			if isRefused := isChanged && flags != "--force"; (got.Code == exit.Failed) != isRefused || isRefused && s.calls() > 0 {
+				t.Errorf("changed: %v, %q: %d calls, and %+v", isChanged, flags, s.calls(), got)
+			}
+		}
 	}
 }

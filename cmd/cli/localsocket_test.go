@@ -11,11 +11,14 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/clitest"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
@@ -50,7 +53,11 @@ func countChangesAtLocalSocket(t *testing.T) *atomic.Int64 {
 	t.Helper()
 	changes, isRead := new(atomic.Int64), regexp.MustCompile(`^(List|Get|Preview|ClusterStatus|Convergence)`).MatchString
 	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
-		if method, _ := grpc.MethodFromServerStream(stream); !isRead(path.Base(method)) {
+		method, _ := grpc.MethodFromServerStream(stream)
+		if service := slimcppb.ChangeService_ServiceDesc.ServiceName; path.Dir(method) == "/"+service {
+			return status.Error(codes.Unimplemented, "unknown service "+service)
+		}
+		if !isRead(path.Base(method)) {
 			changes.Add(1)
 		}
 		return stream.SendMsg(&emptypb.Empty{})
@@ -88,7 +95,7 @@ func TestTwoClustersAtHand(t *testing.T) {
 		clitest.WantOutcome(t, runWords(line), exit.Done)
 	}
 	changes.Store(0)
-	clitest.WantOutcome(t, runWords("group allow a --server unix://"+client.LocalSocket), exit.Done)
+	clitest.WantOutcome(t, runWords("segment add s --server unix://"+client.LocalSocket), exit.Done)
 	t.Setenv("SLIM_CP_SERVER", devServer)
 	clitest.WantOutcome(t, runWords("segment add s"), exit.Done)
 	if changes.Load() != 1 || dev.calls() != 1 {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
+	"github.com/slim-cp/slim-cp/cmd/cli/internal/xslices"
+	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	"github.com/slim-cp/slim-cp/northbound/rows"
@@ -50,13 +53,22 @@ func (r *snapshotRestore) preview(command *cobra.Command, file checkedSnapshot) 
 	}
 	options := fsm.RestoreOptions{Now: time.Now(), Force: r.force, Secrets: checkKey}
 	merged, err := fsm.RewriteSnapshot(io.Discard, file.reader(), present, options)
+	var refusal error
+	if errors.Is(err, fsm.ErrDestructive) { // Show the effects all the same.
+		refusal, options.Force = fmt.Errorf("%s would be refused: %w", path, err), true
+		merged, err = fsm.RewriteSnapshot(io.Discard, file.reader(), present, options)
+		merged.Losses = nil
+	}
 	if err != nil {
 		return fmt.Errorf("%s would be refused: %w", path, err)
 	}
 	warnings = slices.Concat(warnings, merged.RestoreWarnings(), accessWarnings(fleetdoc.Show(present), file))
 	at := r.printer.OnlyWide(" at generation %d, index %d", now.GetGeneration(), now.GetIndex())
 	heading := "Nothing was changed. Would replace the state" + at + " by " + path
-	return printSnapshot(r.printer, command, file.source, heading, withWarnings(snapshotInfoProto(info), warnings))
+	shown := withWarnings(snapshotInfoProto(info), warnings)
+	warnOfSnapshot(command, shown)
+	document := output.Extend(shown, map[string]any{"effects": effectDocuments(xslices.Map(merged.Effects, fsm.Effect.Proto))})
+	return cmp.Or(r.printer.Message(command, snapshotText(r.printer, heading, shown), document, file.source), refusal)
 }
 
 // fetchState returns a copy of the cluster's state.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
@@ -113,7 +114,7 @@ func (a *topologyApply) run(command *cobra.Command) error {
 	if changes := changeLines(preview); a.printer.Format.IsHumanReadable() && len(changes) > 0 {
 		fmt.Fprint(command.OutOrStdout(), a.printer.DisplayText(command.OutOrStdout(), output.Indented("Fleet configuration changes:", changes)))
 	}
-	a.client.CheckChanges(&client.Check{Force: a.force})
+	a.client.CheckChanges(&client.Check{Force: a.force, IsOptional: !preview.GetChanged()})
 	request := &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: a.force, IfIndex: a.ifIndex}
 	answer, err := a.client.Submit(command, "apply "+a.file, request, client.API.ApplyFleetConfig)
 	if err != nil {
@@ -129,7 +130,10 @@ func (a *topologyApply) run(command *cobra.Command) error {
 // preview fetches what a fleet configuration would change, and prints it in a dry run.
 func (a *topologyApply) preview(command *cobra.Command, wanted *slimcppb.FleetConfig) (*slimcppb.PreviewFleetConfigResponse, error) {
 	request := &slimcppb.PreviewFleetConfigRequest{Config: wanted}
-	answer, err := a.client.Fetch(command, "compare "+a.file, request, client.API.PreviewFleetConfig)
+	answer, isChecked, err := a.client.FetchChecked(command, "compare "+a.file, request, client.API.PreviewFleetConfig)
+	if err == nil && answer.GetChanged() && !isChecked && !a.force {
+		return nil, fmt.Errorf("compare %s: %s", a.file, status.Convert(client.ErrNoCheck).Message())
+	}
 	output.Warn(command, answer.GetWarnings()...)
 	if err != nil || !a.dryRun {
 		return answer, err

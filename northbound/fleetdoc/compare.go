@@ -173,7 +173,8 @@ func Warnings(view *fsm.View, wanted *slimcppb.FleetConfig, rendered *slimcppb.R
 	warnings := UnmatchedRuleWarnings(view, wanted.GetNames())
 	active, next, defaults := sectionTexts(orDefaults(view.Fleet())), sectionTexts(wanted), sectionTexts(Defaults())
 	for _, name := range slices.Sorted(maps.Keys(active)) {
-		if active[name] != defaults[name] && next[name] == defaults[name] {
+		isEmptiedOnPurpose := name == "names" && wanted.GetNames() != nil
+		if active[name] != defaults[name] && next[name] == defaults[name] && !isEmptiedOnPurpose {
 			warnings = append(warnings, name+" would fall back to its defaults: the file replaces the whole fleet configuration")
 		}
 	}
@@ -243,4 +244,12 @@ func NamedGroups(fleet *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegment
 		add(rule.GetExport().GetGroups()...)
 	}
 	return groups
+}
+
+// FormatEffect returns the line that describes an effect of a change.
+func FormatEffect(effect *slimcppb.Effect) string {
+	if effect.GetNeedsForce() {
+		return "only with --force: " + effect.GetText()
+	}
+	return effect.GetText()
 }

@@ -18,7 +18,7 @@ func TestFileThatTakesTooMuchAwayIsPending(t *testing.T) {
 		"the file is empty":                  {none, empty, "it removes the whole topology"},
 		"the topology is empty":              {none, "topology: {}", "it removes the whole topology"},
 		"no authentication":                  {apiShared, empty, "it changes registration_auth from shared_secret to none"},
-		"a secret is dropped":                {apiShared, apiOther, "it evicts nodes, and so ends their sessions and links: a/n"},
+		"a secret is dropped":                {apiShared, apiOther, "it ends the sessions and links of nodes: a/n"},
 		"no authentication and no topology":  {shared, empty, "it removes the whole topology; it changes registration_auth from shared_secret to none"},
 		"no authentication, with a topology": {shared, none, "it changes registration_auth from shared_secret to none"},
 	} {

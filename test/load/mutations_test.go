@@ -178,7 +178,7 @@ func startCommands(b *testing.B) []mutator {
 	for _, replica := range replicas {
 		mutators = append(mutators, func(ctx context.Context, caller int, value []byte) error {
 			result, err := replica.Propose(ctx, &slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: &slimcppb.AddGroup{
-				Secret: &slimcppb.GroupSecret{Group: fmt.Sprintf("group-%d", caller), Secret: value},
+				Secret: &slimcppb.GroupSecret{Group: fmt.Sprintf("group-%d", caller), Secret: value}, MayRevive: true,
 			}}})
 			if err == nil {
 				err = result.Err

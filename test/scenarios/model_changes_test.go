@@ -28,7 +28,7 @@ import (
 )
 
 const (
-	changeRounds    = 40
+	changeRounds    = 60
 	changesPerRound = 10
 	// changeSettleTime is how long the fleet gets to follow a change, with the departure of nodes.
 	changeSettleTime = 90 * time.Second
@@ -78,6 +78,7 @@ type changedFleet struct {
 type savedFleet struct {
 	snapshot []byte
 	config   *slimcppb.FleetConfig
+	segments []fsm.SegmentInfo
 }
 
 const openService, ruledService = "open", "ruled"
@@ -169,7 +170,7 @@ func (f *changedFleet) delivered() (messages []message) {
 
 // judge makes a change, by force if need be, and compares the answer with the messages that it has cost.
 func (f *changedFleet) judge(change drawnChange) (outcome string) {
-	f.saved = append(f.saved, savedFleet{f.Save(), f.View().Fleet()})
+	f.saved = append(f.saved, savedFleet{f.Save(), f.View().Fleet(), f.View().Segments()})
 	before, config, settings := f.delivered(), f.View().Fleet(), f.View().SettingsHash()
 	f.t.Logf("the segments are %v", f.View().Segments())
 	refusal := change.make(false)
@@ -267,7 +268,16 @@ func (f *changedFleet) drawTopology() *slimcppb.Topology {
 
 func (f *changedFleet) drawChange() drawnChange {
 	group := f.drawGroup()
-	switch draw := f.random.IntN(20); {
+	switch draw := f.random.IntN(23); {
+	case draw == 20: // A drain is no change of the topology, and the group's applications go on.
+		request := &slimcppb.DrainNodeRequest{NodeId: group + "/" + group + "0"}
+		drain := func(bool) error { _, err := f.service.DrainNode(callContext(f.t), request); return err }
+		return drawnChange{kind: "drain", text: "node drain " + request.GetNodeId(), make: drain, mayLose: func(message) bool { return true }}
+	case draw == 21:
+		evict := f.call(slimcppb.SiteService_Evict_FullMethodName, &slimcppb.EvictRequest{Group: group, Force: true})
+		return drawnChange{kind: "group evict", text: "group evict " + group, make: evict, mayLose: func(message) bool { return true }}
+	case draw == 22:
+		return cutting("group forget", f.call(slimcppb.FleetService_ForgetGroup_FullMethodName, &slimcppb.ForgetGroupRequest{Group: group}), group)
 	case draw < 2:
 		request := &slimcppb.RemoveSecretRequest{Group: group}
 		return cutting("group remove", f.call(slimcppb.SiteService_RemoveSecret_FullMethodName, request), group)
@@ -386,18 +396,20 @@ func (f *changedFleet) refusesMore(config *slimcppb.FleetConfig) bool {
 	})
 }
 
-// guardsLess reports whether an enforced guard no longer trusts a group, or trusts none that has a node.
+// guardsLess reports whether an enforced guard no longer trusts a group, or trusts one that has no node.
 func (f *changedFleet) guardsLess(config *slimcppb.FleetConfig) bool {
 	trusted := config.GetGuard().GetTrusted()
 	isDropped := func(group string) bool { return !slices.Contains(trusted, group) }
-	hasNode := func(group string) bool { _, known := f.View().Group(group); return known }
+	isUnknown := func(group string) bool { _, known := f.View().Group(group); return !known }
 	isEnforced := config.GetGuard() != nil && !config.GetGuard().GetReport()
-	return isEnforced && (slices.ContainsFunc(f.View().Guard().GetTrusted(), isDropped) || !slices.ContainsFunc(trusted, hasNode))
+	return isEnforced && (slices.ContainsFunc(f.View().Guard().GetTrusted(), isDropped) || slices.ContainsFunc(trusted, isUnknown))
 }
 
 func (f *changedFleet) restore(saved savedFleet) drawnChange {
 	active := f.View().Fleet()
-	mayWeaken := active.GetGuard() != nil || active.GetNames() != nil && !proto.Equal(active.GetNames(), saved.config.GetNames())
+	isGuardedAlike := proto.Equal(active.GetGuard(), saved.config.GetGuard()) && slices.EqualFunc(f.View().Segments(), saved.segments,
+		func(a, b fsm.SegmentInfo) bool { return slices.Equal(a.Groups, b.Groups) })
+	mayWeaken := active.GetGuard() != nil && !isGuardedAlike || active.GetNames() != nil && !proto.Equal(active.GetNames(), saved.config.GetNames())
 	return drawnChange{
 		kind: "restore", text: fmt.Sprint("the restore of ", saved.config),
 		mayBeRefused: mayWeaken || f.refusesMore(saved.config) || f.guardsLess(saved.config),

@@ -43,6 +43,9 @@ func (c *Client) newCallError(action string, servers *serverPool, cause error) e
 func (e *callError) Error() string {
 	text := e.action
 	for _, passed := range e.skipped {
+		if errors.Is(passed.cause, ErrNoCheck) && status.Code(e.cause) != codes.Unavailable { // The last answer says all.
+			continue
+		}
 		before := *e
 		before.server, before.cause = passed.server, passed.cause
 		text += before.outcome() + ","

@@ -28,14 +28,12 @@ func (c *Client) Submit[Request, Response any](
 		answer, err = call(api, ctx, request)
 		return err
 	}
-	var options []grpc.DialOption
-	if c.check != nil {
-		options = append(options, grpc.WithChainUnaryInterceptor(c.check.intercept))
-	}
-	if c.check != nil && c.check.DryRun {
-		return nil, cmp.Or(c.Connect(command, 0, action, send, options...), ErrDryRun)
-	}
-	err = c.callForChange(command, action, send, options...)
+	err = c.check.run(func(options ...grpc.DialOption) error {
+		if c.check != nil && c.check.DryRun {
+			return cmp.Or(c.Connect(command, 0, action, send, options...), ErrDryRun)
+		}
+		return c.callForChange(command, action, send, options...)
+	})
 	return answer, err
 }
 

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 
+	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -19,16 +21,19 @@ var (
 	ErrDryRun = errors.New("it is a dry run")
 	// ErrNoCheck refuses a change through a replica that cannot tell what it would do.
 	ErrNoCheck = status.Error(codes.FailedPrecondition,
-		"the replica is too old to check what this would do: ask an upgraded one, or wait until all are; --force makes the change unchecked")
+		"the replica is too old to check what this would do: ask an upgraded one, or wait until all are; only a forced change needs no check")
 )
 
 // Check has the options with which Submit has a replica check a change, and the replica's answer.
 type Check struct {
 	Force, DryRun bool
-	// IsNeverRefused is true if no effect of the command needs force. A replica without the check may then make the change.
-	IsNeverRefused bool
+	// IsOptional is true if the command only adds something, or is urgent. It then goes on without the check, as a
+	// forced one does, if no replica has it.
+	IsOptional bool
 	// Answer is nil until a replica has checked the change.
 	Answer *slimcppb.ChangeResponse
+	// hasMetOldReplica is true once a replica has lacked the check.
+	hasMetOldReplica bool
 }
 
 // CheckChanges makes Submit send each change through the check.
@@ -42,6 +47,34 @@ func (c *Client) Effects() []*slimcppb.Effect {
 	return c.check.Answer.GetEffects()
 }
 
+// run makes a call through the check, at one replica after the other. If none has the check and the command can do
+// without, it makes the call again as it is.
+func (k *Check) run(call func(...grpc.DialOption) error) error {
+	if k == nil {
+		return call()
+	}
+	err := call(grpc.WithChainUnaryInterceptor(k.intercept))
+	isUnanswered := errors.Is(err, ErrNoCheck) || status.Code(err) == codes.Unavailable && exit.Code(err) != exit.UnknownOutcome
+	if canDoWithout := !k.DryRun && (k.Force || k.IsOptional); k.hasMetOldReplica && isUnanswered && canDoWithout {
+		return call()
+	}
+	return err
+}
+
+// FetchChecked is Fetch from a replica that has the check, if there is one. isChecked says whether there was.
+func (c *Client) FetchChecked[Request, Response any](
+	command *cobra.Command, action string, request *Request, call UnaryMethod[Request, Response],
+) (answer *Response, isChecked bool, err error) {
+	check := &Check{IsOptional: true}
+	err = check.run(func(options ...grpc.DialOption) error {
+		return c.Connect(command, 0, action, func(ctx context.Context, api API) (err error) {
+			answer, err = call(api, ctx, request)
+			return err
+		}, options...)
+	})
+	return answer, check.Answer != nil, err
+}
+
 // intercept is a gRPC interceptor that wraps a call in a call of Change.
 func (k *Check) intercept(
 	ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption,
@@ -53,9 +86,8 @@ func (k *Check) intercept(
 	change, answer := &slimcppb.ChangeRequest{Method: method, Request: packed, Force: k.Force, DryRun: k.DryRun}, &slimcppb.ChangeResponse{}
 	err = invoke(ctx, slimcppb.ChangeService_Change_FullMethodName, change, answer, conn, options...)
 	switch {
-	case LacksCheck(err) && !k.DryRun && (k.Force || k.IsNeverRefused):
-		return invoke(ctx, method, request, reply, conn, options...)
 	case LacksCheck(err):
+		k.hasMetOldReplica = true
 		return ErrNoCheck
 	case err != nil:
 		return err

@@ -15,10 +15,11 @@ func ForeignWildcard(pattern string) (part string, found bool) {
 	return "", false
 }
 
-// isForeignWildcard knows the wildcards of NATS, MQTT, SQL, URL templates, shells and regular expressions.
+// isForeignWildcard knows the wildcards of NATS, MQTT, SQL, URL templates, shells and regular expressions,
+// and the look-alikes of "*".
 func isForeignWildcard(part string) bool {
-	isParameter := len(part) > 1 && (part[0] == ':' || part[0] == '$' && strings.Trim(part[1:], "0123456789") == "")
-	return isParameter || part == "..." || part == "_" || strings.ContainsAny(part, ">#+%?|,{[(^")
+	isParameter := len(part) > 1 && (part[0] == ':' || part[0] == '$' && part != OwnerPlaceholder)
+	return isParameter || part == "..." || part == "_" || strings.ContainsAny(part, ">#+%?|,{[(^＊∗✱")
 }
 
 // PatternsMatching returns the patterns that match a name, and spell out at least one of its parts.

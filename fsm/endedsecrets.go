@@ -113,15 +113,8 @@ func (e endedSecrets) hasBeside(own groupSecrets, secret *slimcppb.GroupSecret) 
 	if containsSecret(own.stored(), secret) {
 		return !containsSecret(unexpired(own.effective(), e.now), secret)
 	}
-	var groups []string
-	for _, digest := range digestsOf(secret) {
-		for past := range e.pastSecrets.withDigest(digest) {
-			if !past.isSuspended {
-				groups = append(groups, past.group)
-			}
-		}
-	}
-	return slices.Contains(groups, secret.GetGroup()) || len(groups) > 0 && !e.isValidForAnyGroup(secret)
+	digests := digestsOf(secret)
+	return hasEnded(e.pastSecrets.of(secret.GetGroup()), digests...) || e.pastSecrets.hasEndedInAnyGroup(digests) && !e.isValidForAnyGroup(secret)
 }
 
 func (e endedSecrets) isValidForAnyGroup(wanted *slimcppb.GroupSecret) bool {
@@ -141,12 +134,7 @@ func (t *tables) HasEnded(secret *slimcppb.GroupSecret, now time.Time) bool {
 
 // HasEndedSecrets reports whether the state remembers an ended secret of a group.
 func (t *tables) HasEndedSecrets(group string) bool {
-	for past := range t.pastSecrets.ofGroup(group) {
-		if !past.isSuspended {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.pastSecrets.of(group), func(past pastSecret) bool { return !past.isSuspended })
 }
 
 // unknownDigest stands for the secrets that a group may have lost before the state recorded them.
@@ -156,7 +144,7 @@ var unknownDigest = string(make([]byte, SecretDigestBytes))
 // state of an older schema, which does not tell a removal from an eviction.
 func (t *tables) markUnknownSecrets() {
 	for record := range scan(t.evictionCounts) {
-		t.pastSecrets.add(record.group, unknownDigest, false)
+		t.pastSecrets.set(record.group, t.pastSecrets.withNewest(slices.Clone(t.pastSecrets.of(record.group)), unknownDigest, false))
 	}
 	t.pastSecrets.bound()
 }
@@ -164,7 +152,7 @@ func (t *tables) markUnknownSecrets() {
 // mayHaveLostUnknownSecret reports whether a group may have lost a secret of which the state has no digest.
 func (t *tables) mayHaveLostUnknownSecret(group string) bool {
 	eviction, _ := t.Eviction(group, "")
-	return t.pastSecrets.byGroup.has(pastSecret{group: group, digest: unknownDigest}) || eviction.UntilSecret && !t.HasEndedSecrets(group)
+	return hasEnded(t.pastSecrets.of(group), unknownDigest) || eviction.UntilSecret && !t.HasEndedSecrets(group)
 }
 
 // CheckCommandSecret returns ErrSecretEnded if a command's secret has ended by the time now.
@@ -191,48 +179,34 @@ func (t *tables) recordSecretChanges(changes ...secretChange) {
 		return
 	}
 	for _, change := range changes {
-		for _, secret := range withOld(change.after.effective()) {
-			for _, digest := range digestsOf(secret) {
-				t.pastSecrets.delete(pastSecret{group: change.group, digest: digest})
-			}
-		}
-		if !change.suspends {
-			t.endSuspendedSecrets(change.group)
-		}
-		t.recordLostSecrets(change)
+		t.recordSecretChange(change)
 	}
 	t.pastSecrets.bound()
 }
 
-func (t *tables) endSuspendedSecrets(group string) {
-	var suspended []pastSecret
-	for past := range t.pastSecrets.ofGroup(group) {
-		if past.isSuspended {
-			suspended = append(suspended, past)
-		}
+func (t *tables) recordSecretChange(c secretChange) {
+	past, kept := slices.Clone(t.pastSecrets.of(c.group)), withOld(c.after.effective())
+	for _, secret := range kept {
+		past = withoutDigests(past, digestsOf(secret)...)
 	}
-	for _, past := range suspended {
-		past.isSuspended = false
-		t.pastSecrets.set(past)
+	for i := range past {
+		past[i].isSuspended = past[i].isSuspended && c.suspends
 	}
-}
-
-// recordLostSecrets records each secret that the group had stored, and that does not count after a change.
-// Only one that is still valid can be suspended.
-func (t *tables) recordLostSecrets(c secretChange) {
 	for _, secret := range c.before.stored() {
-		if !containsSecret(withOld(c.after.effective()), secret) {
+		if !containsSecret(kept, secret) {
+			// Only a secret that is still valid can be suspended.
 			isSuspended := c.suspends && containsSecret(unexpired(c.before.effective(), t.meta.Clock), secret)
-			t.pastSecrets.add(c.group, digestsOf(secret)[0], isSuspended)
+			past = t.pastSecrets.withNewest(past, digestsOf(secret)[0], isSuspended)
 		}
 	}
+	t.pastSecrets.set(c.group, past)
 }
 
 func (v *validator) validatePastSecrets() {
-	if n := v.pastSecrets.byGroup.len(); n > maxPastSecrets || n > 0 && !v.RemembersSecrets() {
+	if n := v.pastSecrets.count; n > maxPastSecrets || n > 0 && !v.RemembersSecrets() {
 		v.addProblem("there are %d past secrets, which a state of schema %d cannot have", n, v.meta.ActiveSchema)
 	}
-	for past := range scan(v.pastSecrets.byGroup) {
+	for _, past := range v.pastSecrets.ranked() {
 		v.validateGroupName(past.group, "a past secret")
 		if len(past.digest) != SecretDigestBytes {
 			v.addProblem("the digest of a past secret of group %q does not have %d bytes", past.group, SecretDigestBytes)

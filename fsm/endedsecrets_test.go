@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -103,10 +104,10 @@ func TestABusyGroupPushesOutNoPastSecretOfAnother(t *testing.T) {
 	past := newPastSecrets(append(all, all[len(all)-1]))
 	past.bound()
 	equal(t, "the count at the bound", len(past.list()), maxPastSecrets)
-	past.add("busy", "the newest", false)
+	past.set("busy", past.withNewest(slices.Clone(past.of("busy")), "the newest", false))
 	past.bound()
 	kept := past.list()
-	equal(t, "the counts beyond it", [2]int{len(kept), past.byDigest.len()}, [2]int{keptPastSecrets, keptPastSecrets})
+	equal(t, "the counts beyond it", [2]int{len(kept), past.count}, [2]int{keptPastSecrets, keptPastSecrets})
 	equal(t, "the first", kept[0].GetGroup(), "stolen")
 	equal(t, "the oldest of the busy group", string(kept[1].GetDigest()), "1001")
 }

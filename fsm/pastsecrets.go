@@ -2,9 +2,7 @@ package fsm
 
 import (
 	"cmp"
-	"iter"
 	"slices"
-	"strings"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -12,80 +10,113 @@ import (
 const (
 	// keptPastSecrets is how many past secrets the state is sure to remember.
 	keptPastSecrets = 10_000
-	// maxPastSecrets is the most that it holds. Dropping some visits all, so it waits for this many.
+	// maxPastSecrets is the most that it holds. Dropping some sorts all, so it waits for this many.
 	maxPastSecrets = keptPastSecrets + 1_000
 )
 
 // pastSecret is a secret that a group has had.
 type pastSecret struct {
-	group, digest string
+	digest string
 	// isSuspended is true if the group has lost the secret without a wish to end it.
 	isSuspended bool
-	// age orders the records from the oldest on. Only that order is stored.
-	age uint64
+	// number orders the records of all groups, from the oldest on. Only that order is stored.
+	number uint64
 }
 
-// pastSecrets holds the last record of each past secret of each group. Its cost for a change is that of a lookup.
+// groupPast has the past secrets of one group, the oldest first. It never changes once it is in the table.
+type groupPast struct {
+	group   string
+	secrets []pastSecret
+}
+
+// pastSecrets holds the last record of each past secret of each group. A change copies only its group's records.
 type pastSecrets struct {
-	byGroup, byDigest table[pastSecret]
-	nextAge           uint64
+	groups     table[*groupPast]
+	count      int
+	lastNumber uint64
 }
 
 // newPastSecrets returns a set of the records in a list, which begins with the oldest.
 func newPastSecrets(list []*slimcppb.PastSecret) pastSecrets {
-	p := pastSecrets{
-		byGroup: newTable(func(a, b pastSecret) bool {
-			return cmp.Or(strings.Compare(a.group, b.group), strings.Compare(a.digest, b.digest)) < 0
-		}),
-		byDigest: newTable(func(a, b pastSecret) bool {
-			return cmp.Or(strings.Compare(a.digest, b.digest), strings.Compare(a.group, b.group)) < 0
-		}),
+	p := pastSecrets{groups: newTable(func(a, b *groupPast) bool { return a.group < b.group })}
+	type key struct{ group, digest string }
+	seen, byGroup := map[key]bool{}, map[string][]pastSecret{}
+	for number, past := range slices.Backward(list) {
+		if k := (key{past.GetGroup(), string(past.GetDigest())}); !seen[k] {
+			seen[k], byGroup[k.group] = true, append(byGroup[k.group], pastSecret{k.digest, past.GetSuspended(), uint64(number)})
+		}
 	}
-	for _, past := range list {
-		p.add(past.GetGroup(), string(past.GetDigest()), past.GetSuspended())
+	for group, secrets := range byGroup { // any order: each group has its own record
+		slices.Reverse(secrets)
+		p.set(group, secrets)
 	}
+	p.lastNumber = uint64(len(list))
 	return p
 }
 
-func (p *pastSecrets) copy() pastSecrets {
-	return pastSecrets{copyOf(p.byGroup), copyOf(p.byDigest), p.nextAge}
-}
+func (p *pastSecrets) copy() pastSecrets { return pastSecrets{copyOf(p.groups), p.count, p.lastNumber} }
 
-// add records a secret as the newest.
-func (p *pastSecrets) add(group, digest string, isSuspended bool) {
-	p.nextAge++
-	p.set(pastSecret{group: group, digest: digest, isSuspended: isSuspended, age: p.nextAge})
-}
-
-func (p *pastSecrets) set(past pastSecret) {
-	p.byGroup.set(past)
-	p.byDigest.set(past)
-}
-
-func (p *pastSecrets) delete(past pastSecret) {
-	p.byGroup.delete(past)
-	p.byDigest.delete(past)
-}
-
-func (p *pastSecrets) ofGroup(group string) iter.Seq[pastSecret] {
-	return func(yield func(pastSecret) bool) {
-		ascend(p.byGroup, pastSecret{group: group}, func(past pastSecret) bool { return past.group == group && yield(past) })
+// of returns the records of a group. The caller must not change them.
+func (p *pastSecrets) of(group string) []pastSecret {
+	if past, ok := p.groups.get(&groupPast{group: group}); ok {
+		return past.secrets
 	}
+	return nil
 }
 
-func (p *pastSecrets) withDigest(digest string) iter.Seq[pastSecret] {
-	return func(yield func(pastSecret) bool) {
-		ascend(p.byDigest, pastSecret{digest: digest}, func(past pastSecret) bool { return past.digest == digest && yield(past) })
+// set replaces the records of a group.
+func (p *pastSecrets) set(group string, secrets []pastSecret) {
+	p.count += len(secrets) - len(p.of(group))
+	setOrDelete(len(secrets) > 0, p.groups, &groupPast{group, secrets})
+}
+
+// withNewest returns a group's records with one for a secret as the newest of all. It reuses secrets.
+func (p *pastSecrets) withNewest(secrets []pastSecret, digest string, isSuspended bool) []pastSecret {
+	p.lastNumber++
+	return append(withoutDigests(secrets, digest), pastSecret{digest, isSuspended, p.lastNumber})
+}
+
+func withoutDigests(secrets []pastSecret, digests ...string) []pastSecret {
+	return slices.DeleteFunc(secrets, func(past pastSecret) bool { return slices.Contains(digests, past.digest) })
+}
+
+// hasEnded reports whether the records have one of the digests, and not only as a suspended secret.
+func hasEnded(secrets []pastSecret, digests ...string) bool {
+	return slices.ContainsFunc(secrets, func(past pastSecret) bool { return !past.isSuspended && slices.Contains(digests, past.digest) })
+}
+
+// hasEndedInAnyGroup is hasEnded for the records of all groups.
+func (p *pastSecrets) hasEndedInAnyGroup(digests []string) bool {
+	for past := range scan(p.groups) {
+		if hasEnded(past.secrets, digests...) {
+			return true
+		}
 	}
+	return false
 }
 
-func (p *pastSecrets) oldestFirst() []pastSecret {
-	return slices.SortedFunc(scan(p.byGroup), func(a, b pastSecret) int { return cmp.Compare(a.age, b.age) })
+// rankedSecret is a record with its group, and the number of newer records that the group has.
+type rankedSecret struct {
+	pastSecret
+	group        string
+	newerOfGroup int
 }
 
-// list returns the records as a snapshot has them.
-func (p *pastSecrets) list() (list []*slimcppb.PastSecret) {
-	for _, past := range p.oldestFirst() {
+func (p *pastSecrets) ranked() (all []rankedSecret) {
+	for past := range scan(p.groups) {
+		for i, secret := range past.secrets {
+			all = append(all, rankedSecret{secret, past.group, len(past.secrets) - 1 - i})
+		}
+	}
+	return all
+}
+
+// list returns the records as a snapshot has them, the oldest first.
+func (p *pastSecrets) list() []*slimcppb.PastSecret { return listOf(p.ranked()) }
+
+func listOf(all []rankedSecret) (list []*slimcppb.PastSecret) {
+	slices.SortFunc(all, func(a, b rankedSecret) int { return cmp.Compare(a.number, b.number) })
+	for _, past := range all {
 		list = append(list, &slimcppb.PastSecret{Group: past.group, Digest: []byte(past.digest), Suspended: past.isSuspended})
 	}
 	return list
@@ -94,21 +125,12 @@ func (p *pastSecrets) list() (list []*slimcppb.PastSecret) {
 // bound drops all but keptPastSecrets records once there are too many. It drops the oldest of the groups that
 // have the most, so a group that changes its secret every hour does not push out the one stolen secret of another.
 func (p *pastSecrets) bound() {
-	if p.byGroup.len() <= maxPastSecrets {
+	if p.count <= maxPastSecrets {
 		return
 	}
-	type ranked struct {
-		pastSecret
-		newerOfGroup int
-	}
-	var all []ranked
-	counts := map[string]int{}
-	for _, past := range slices.Backward(p.oldestFirst()) {
-		all = append(all, ranked{past, counts[past.group]})
-		counts[past.group]++
-	}
-	slices.SortStableFunc(all, func(a, b ranked) int { return cmp.Compare(a.newerOfGroup, b.newerOfGroup) })
-	for _, dropped := range all[keptPastSecrets:] {
-		p.delete(dropped.pastSecret)
-	}
+	all := p.ranked()
+	slices.SortFunc(all, func(a, b rankedSecret) int {
+		return cmp.Or(cmp.Compare(a.newerOfGroup, b.newerOfGroup), cmp.Compare(b.number, a.number))
+	})
+	*p = newPastSecrets(listOf(all[:keptPastSecrets]))
 }

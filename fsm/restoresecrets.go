@@ -20,7 +20,7 @@ func (t *tables) dropEndedSecrets(present *View, options RestoreOptions) {
 			return false
 		}
 		// A snapshot of an older schema has no digests. importSecrets reports a secret that cannot be converted.
-		if len(secret.GetDigest()) == 0 && present.pastSecrets.byGroup.len() > 0 && options.Secrets != nil {
+		if len(secret.GetDigest()) == 0 && present.pastSecrets.count > 0 && options.Secrets != nil {
 			if converted, err := options.Secrets(present, secret); err == nil && ended.has(converted) {
 				return true
 			}

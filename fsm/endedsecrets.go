@@ -34,6 +34,14 @@ func digestsOf(secret *slimcppb.GroupSecret) []string {
 	return []string{string(sum[:SecretDigestBytes])}
 }
 
+// bestDigestOf returns the first of digestsOf, and computes no hash that it does not need.
+func bestDigestOf(secret *slimcppb.GroupSecret) string {
+	if digest := secret.GetDigest(); len(digest) > 0 {
+		return string(digest)
+	}
+	return digestsOf(secret)[0]
+}
+
 // SameSecret reports whether two stored secrets have the same value, or are both nil. It ignores their old secrets.
 func SameSecret(a, b *slimcppb.GroupSecret) bool {
 	if a == nil || b == nil {
@@ -187,7 +195,7 @@ func (t *tables) recordSecretChanges(changes ...secretChange) {
 func (t *tables) recordSecretChange(c secretChange) {
 	past, kept := slices.Clone(t.pastSecrets.of(c.group)), withOld(c.after.effective())
 	for _, secret := range kept {
-		past = withoutDigests(past, digestsOf(secret)...)
+		past = withoutDigest(past, bestDigestOf(secret))
 	}
 	for i := range past {
 		past[i].isSuspended = past[i].isSuspended && c.suspends
@@ -196,7 +204,7 @@ func (t *tables) recordSecretChange(c secretChange) {
 		if !containsSecret(kept, secret) {
 			// Only a secret that is still valid can be suspended.
 			isSuspended := c.suspends && containsSecret(unexpired(c.before.effective(), t.meta.Clock), secret)
-			past = t.pastSecrets.withNewest(past, digestsOf(secret)[0], isSuspended)
+			past = t.pastSecrets.withNewest(past, bestDigestOf(secret), isSuspended)
 		}
 	}
 	t.pastSecrets.set(c.group, past)

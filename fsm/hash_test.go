@@ -268,7 +268,7 @@ func TestEveryFieldIsHashed(t *testing.T) {
 		"history": func() {
 			expectHashed(t, "history", func(record *ChangeRecord) tables {
 				state := newTables()
-				state.history = []*ChangeRecord{record}
+				state.history.rest = []*ChangeRecord{record}
 				return state
 			})
 		},
@@ -400,7 +400,7 @@ func TestTheHashCoversNoWordsOfOurs(t *testing.T) {
 	textsOf("tokens", s.tokens, visit)
 	textsOf("replicas", s.replicas, visit)
 	textsOf("unlinked", s.unlinked, visit)
-	for _, change := range s.history {
+	for _, change := range s.History() {
 		texts(reflect.ValueOf(change).Elem(), "history", visit)
 	}
 	for result := range scan(s.requestOrder) {

@@ -2,8 +2,11 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+
+	"pgregory.net/rapid"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -42,7 +45,7 @@ func TestHistoryIsBounded(t *testing.T) {
 	for i := range MaxHistory + 10 {
 		h.apply(addSegmentBy(strings.Repeat("ö", 2000), fmt.Sprint(i)))
 	}
-	equal(t, "changes", len(h.store.state.history), MaxHistory)
+	equal(t, "changes", h.store.state.history.len(), MaxHistory)
 	equal(t, "the oldest", h.view().History()[0].Subject, "10")
 	equal(t, "bytes of a name", len(h.view().History()[0].Identity), 2048)
 }
@@ -61,7 +64,7 @@ func TestAnonymousChangesMakeRoomFirst(t *testing.T) {
 func TestNoHistoryBeforeSchema2(t *testing.T) {
 	h := newHistoryOf(t, 1)
 	h.apply(addSegmentBy("alice", "s"))
-	equal(t, "changes", len(h.store.state.history), 0)
+	equal(t, "changes", h.store.state.history.len(), 0)
 }
 
 // A restore takes nothing back that was done since.
@@ -76,4 +79,25 @@ func TestHistorySurvivesARestore(t *testing.T) {
 		subjects = append(subjects, change.Subject)
 	}
 	equal(t, "history", strings.Join(subjects, " "), "before after")
+}
+
+// The oracle is a plain list, from which the oldest anonymous record goes, or else the oldest of all.
+func TestAnAnonymousCallerPushesOutNoRecordOfAnother(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var state tables
+		var want []*ChangeRecord
+		for i, identity := range rapid.SliceOf(rapid.SampledFrom([]string{"", "alice"})).Draw(t, "callers") {
+			if len(want) == 4 {
+				at := max(0, slices.IndexFunc(want, func(change *ChangeRecord) bool { return change.Identity == "" }))
+				want = slices.Delete(want, at, at+1)
+				state.history.evict()
+			}
+			record := &ChangeRecord{Identity: identity, Subject: fmt.Sprint(i)}
+			want, state.history.rest = append(want, record), append(state.history.rest, record)
+			newest := slices.Collect(state.NewestChanges())
+			if slices.Reverse(newest); !slices.Equal(state.History(), want) || !slices.Equal(newest, want) {
+				t.Fatalf("after %d changes the history is %v, want %v", i+1, state.History(), want)
+			}
+		}
+	})
 }

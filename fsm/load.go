@@ -30,7 +30,7 @@ func (t *tables) tableSizes() [len(recordKinds)]int {
 	return [...]int{
 		t.nodes.len(), t.links.len(), t.names.len(), t.tombstones.len(), t.ended.len(),
 		t.segments.len(), t.secrets.len(), t.tokens.len(), t.replicas.len(), t.requestOrder.len(), t.unlinked.len(),
-		len(t.history), t.evictions.len(), t.evictionCounts.len(),
+		t.history.len(), t.evictions.len(), t.evictionCounts.len(),
 	}
 }
 
@@ -121,7 +121,7 @@ func (l *loader) add(record *slimcppb.SnapshotRecord) error {
 	case *slimcppb.SnapshotRecord_EvictionCount:
 		l.tables.evictionCounts.set(evictionCount{r.EvictionCount.GetGroup(), r.EvictionCount.GetCount()})
 	case *slimcppb.SnapshotRecord_Change:
-		l.tables.history = append(l.tables.history, changeFromProto(r.Change))
+		l.tables.history.rest = append(l.tables.history.rest, changeFromProto(r.Change))
 	default:
 		return fmt.Errorf("%w in a snapshot", ErrUnknownCommand)
 	}

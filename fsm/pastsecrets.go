@@ -73,11 +73,11 @@ func (p *pastSecrets) set(group string, secrets []pastSecret) {
 // withNewest returns a group's records with one for a secret as the newest of all. It reuses secrets.
 func (p *pastSecrets) withNewest(secrets []pastSecret, digest string, isSuspended bool) []pastSecret {
 	p.lastNumber++
-	return append(withoutDigests(secrets, digest), pastSecret{digest, isSuspended, p.lastNumber})
+	return append(withoutDigest(secrets, digest), pastSecret{digest, isSuspended, p.lastNumber})
 }
 
-func withoutDigests(secrets []pastSecret, digests ...string) []pastSecret {
-	return slices.DeleteFunc(secrets, func(past pastSecret) bool { return slices.Contains(digests, past.digest) })
+func withoutDigest(secrets []pastSecret, digest string) []pastSecret {
+	return slices.DeleteFunc(secrets, func(past pastSecret) bool { return past.digest == digest })
 }
 
 // hasEnded reports whether the records have one of the digests, and not only as a suspended secret.

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"encoding/hex"
-	"slices"
 	"strings"
 )
 
@@ -17,7 +16,7 @@ const (
 
 // restoredDigest returns the SHA-256 of the file that was restored last, or nil if the history lacks it.
 func (t *tables) restoredDigest() []byte {
-	for _, change := range slices.Backward(t.history) {
+	for change := range t.NewestChanges() {
 		if change.Action != RestoreAction {
 			continue
 		}

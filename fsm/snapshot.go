@@ -146,7 +146,7 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 				record := &slimcppb.EvictionCountRecord{Group: e.group, Count: e.count}
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_EvictionCount{EvictionCount: record}}
 			}) &&
-			!slices.ContainsFunc(t.history, func(r *ChangeRecord) bool {
+			!slices.ContainsFunc(t.History(), func(r *ChangeRecord) bool {
 				return !yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Change{Change: r.Proto()}})
 			})
 	}

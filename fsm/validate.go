@@ -263,10 +263,10 @@ func (v *validator) validateOtherRecords() {
 	for unlinked := range scan(v.unlinked) {
 		v.validateGroupName(unlinked.Group, "links that are to be made")
 	}
-	if len(v.history) > MaxHistory {
-		v.addProblem("the history has %d changes, at most %d are accepted", len(v.history), MaxHistory)
+	if v.history.len() > MaxHistory {
+		v.addProblem("the history has %d changes, at most %d are accepted", v.history.len(), MaxHistory)
 	}
-	for _, change := range v.history {
+	for _, change := range v.History() {
 		v.checkIndex(change.Index, "a change")
 	}
 	for result := range scan(v.requestOrder) {

@@ -60,7 +60,7 @@ func (t *table) addEventRows(fleet slimcppb.FleetServiceServer) {
 
 func (t *table) addAuditRows() {
 	t.keepsInsertionOrder = true
-	for _, change := range slices.Backward(t.view.History()) {
+	for change := range t.view.NewestChanges() {
 		state := "DONE"
 		if change.ErrorName != "" {
 			state = "REFUSED"

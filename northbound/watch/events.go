@@ -211,7 +211,7 @@ func clusterEvents(before, after *fsm.View) (events []*slimcppb.Event) {
 	// The event names the actions and the groups of invitations, but no caller or other subject: the
 	// role reader may watch, but may not list the audit history.
 	var actions []string
-	for _, change := range slices.Backward(after.History()) {
+	for change := range after.NewestChanges() {
 		if change.Index <= before.Index() {
 			break
 		}

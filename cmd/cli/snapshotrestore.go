@@ -70,7 +70,8 @@ func (r *snapshotRestore) run(command *cobra.Command, file checkedSnapshot) erro
 		defer output.ShowProgress(command, func() string {
 			return "Restoring: " + sent.String() + " of " + output.BytesText(file.size) + " sent"
 		})()
-		if answer, err = sendSnapshot(ctx, api, io.TeeReader(file.reader(), &sent), options); err != nil && progress.HasSent() && !errors.Is(err, client.ErrNoCheck) {
+		answer, err = sendSnapshot(ctx, api, io.TeeReader(file.reader(), &sent), options)
+		if err != nil && progress.HasSent() && !errors.Is(err, client.ErrNoCheck) {
 			return client.WithoutFailover(err)
 		}
 		return err

@@ -119,6 +119,8 @@ func playRoundWithoutSweeps(t *testing.T, r round) (steps []string) {
 			}
 			m.judge(repairDeadline())
 		}
+		w.AwaitEndOfHolds() // The routes that move then can need a remedy, as after any step.
+		m.judge(repairDeadline())
 		w.Settle()
 		if !m.shared {
 			m.linkAll() // or the service may need its rule

@@ -33,14 +33,7 @@ const (
 // lists asked of nodes.
 func (w *World) Settle() {
 	w.t.Helper()
-	w.Eventually("no hub is held down", longestHold+time.Minute, func() error {
-		for node := range w.View().Nodes() {
-			if node.IsHeldDown() && node.Connected() {
-				return fmt.Errorf("node %s is, until %v", node.ID, node.Aside.HeldUntil)
-			}
-		}
-		return nil
-	})
+	w.AwaitEndOfHolds()
 	w.Eventually("the world settles", settleTimeout, func() error {
 		return firstDefects(append([]func() []string{w.leftovers}, w.checks()...))
 	})
@@ -87,6 +80,19 @@ func (w *World) Eventually(what string, timeout time.Duration, check func() erro
 		time.Sleep(step)
 		step = min(step*2, time.Second)
 	}
+}
+
+// AwaitEndOfHolds waits until no connected hub is held down. Routes move back to a hub when its hold ends.
+func (w *World) AwaitEndOfHolds() {
+	w.t.Helper()
+	w.Eventually("no hub is held down", longestHold+time.Minute, func() error {
+		for node := range w.View().Nodes() {
+			if node.IsHeldDown() && node.Connected() {
+				return fmt.Errorf("node %s is, until %v", node.ID, node.Aside.HeldUntil)
+			}
+		}
+		return nil
+	})
 }
 
 // Converge waits until messages arrive where they should and everything wanted

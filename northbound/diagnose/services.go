@@ -43,7 +43,7 @@ func (c *checker) checkLostServices(node *fsm.Node) (found Findings) {
 }
 
 // checkMultiGroupServices follows the first message of a session to each service that has instances in
-// several groups. For each service it reports at most one path that is too long, one dead end for
+// several groups. For each service it reports at most one path that is too long, two dead ends for
 // a caller's sessions, and one omitted route to an instance.
 func (c *checker) checkMultiGroupServices() (faults Findings) {
 	for service := range c.multiGroupServices() {
@@ -54,7 +54,7 @@ func (c *checker) checkMultiGroupServices() (faults Findings) {
 		if !c.view.HasSeveralSegments() && !c.isGuardEnforced() {
 			continue // in one segment without a guard only a broken link can break a path, and it has its own finding
 		}
-		faults.add(c.firstFindingForCallerGroup(func(group string) *Finding { return c.checkDeadEnd(w, service, group) }))
+		faults = append(faults, c.checkDeadEnds(w, service)...)
 		for _, record := range w.oneNamePerClass {
 			if !c.mayOmitRoutes(c.view.ClassOf(record)) {
 				continue
@@ -66,6 +66,23 @@ func (c *checker) checkMultiGroupServices() (faults Findings) {
 		}
 	}
 	return faults
+}
+
+// checkDeadEnds returns a service's first dead end that a broken link causes, and the first that the segments
+// cause. Their remedies differ, so neither may hide the other.
+func (c *checker) checkDeadEnds(w *serviceWalk, service fsm.Name) (found Findings) {
+	first := c.firstFindingForCallerGroup(func(group string) *Finding { return c.checkDeadEnd(w, service, group) })
+	if first == nil {
+		return nil
+	}
+	found.add(first)
+	found.add(c.firstFindingForCallerGroup(func(group string) *Finding {
+		if f := c.checkDeadEnd(w, service, group); f != nil && (len(f.Related) == 0) != (len(first.Related) == 0) {
+			return f
+		}
+		return nil
+	}))
+	return found
 }
 
 // firstFindingForCallerGroup runs check for each group, and returns the first finding of a group that may have

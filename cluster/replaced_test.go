@@ -65,6 +65,7 @@ func TestAReplicaStopsWhenItsPathLeadsToAReplicasFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				e := newRepairable(t)
+				bubble.PassAndSettle(recordingTime) // A copy that lacks the last commit index counts as an older one.
 				files := other(t, e)
 				e.kill("b") // It needs no leader for that.
 				wantUntouched := e.replaceDir("c", files)

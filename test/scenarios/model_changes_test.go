@@ -120,7 +120,11 @@ func newChangedFleet(t *testing.T, w *world.World, random *rand.Rand) *changedFl
 	must.Succeed(t, f.file(config).make(true))
 	if config.GetTopology() == nil {
 		must.Succeed(t, f.call(controlplanepb.ControlPlaneService_AddSegment_FullMethodName, &controlplanepb.AddSegmentRequest{Name: "other"})(false))
+		isInOther := f.chance(2) // The default segment cannot be removed.
 		for _, link := range f.drawLinks() {
+			if isInOther {
+				link.segment = "other"
+			}
 			must.Succeed(t, f.addLink(link).make(false))
 		}
 	}
@@ -294,9 +298,10 @@ func (f *changedFleet) drawChange() drawnChange {
 		return f.addLink(f.drawLink())
 	}
 	link := f.drawLink()
-	if segments := f.View().Segments(); len(segments[0].Edges) > 0 {
-		edge := segments[0].Edges[f.random.IntN(len(segments[0].Edges))]
-		link = drawnLink{segments[0].Name, edge[0], edge[1]}
+	largest := slices.MaxFunc(f.View().Segments(), func(a, b fsm.SegmentInfo) int { return len(a.Edges) - len(b.Edges) })
+	if len(largest.Edges) > 0 {
+		edge := largest.Edges[f.random.IntN(len(largest.Edges))]
+		link = drawnLink{largest.Name, edge[0], edge[1]}
 	}
 	request := &controlplanepb.RemoveTopologyLinkRequest{Segment: link.segment, DomainA: link.a, DomainB: link.b}
 	return cutting("link remove", f.call(controlplanepb.ControlPlaneService_RemoveTopologyLink_FullMethodName, request), link.a, link.b)

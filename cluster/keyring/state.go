@@ -257,7 +257,7 @@ func (k Keyring) Rotation(view *fsm.View) *slimcppb.Command {
 	}
 	change, size := &slimcppb.EncryptSecrets{}, 0
 	for secret, ofFile := range view.Secrets() {
-		if key.hasEncrypted(secret) && !(view.RemembersSecrets() && lacksDigest(secret)) {
+		if needsDigest := view.RemembersSecrets() && lacksDigest(secret); key.hasEncrypted(secret) && !needsDigest {
 			continue
 		}
 		encrypted, err := k.Import(view, secret.Proto())

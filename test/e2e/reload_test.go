@@ -168,7 +168,7 @@ func TestHangupWithAnEmptyFileTakesNothingAway(t *testing.T) {
 		t.Errorf("the links were %v, and are %v", before, after)
 	}
 	wantOutput(t, []string{"status", "--server", e.Northbound}, 0, ": pending: this replica's file is not active")
-	wantOutput(t, []string{"topology", "apply", "-c", e.file, "--server", e.Northbound}, 1, "needs --force: it removes the whole topology")
+	wantOutput(t, []string{"topology", "apply", "-c", e.file, "--server", e.Northbound}, 1, "only with --force: it removes the whole topology")
 	wantOutput(t, []string{"topology", "apply", "-c", e.file, "--server", e.Northbound, "--force"}, 0, "topology: managed by operators")
 	wantLinks(t, o, 0)
 }

@@ -65,10 +65,13 @@ type effectRule struct {
 	advice string
 }
 
-const addSectionAdvice = `if the file lacks that section by mistake, copy it from "slim-cp topology show"`
+const (
+	otherPathAdvice  = "check the groups' names, or link them another way first"
+	addSectionAdvice = `if the file lacks that section by mistake, copy it from "slim-cp topology show"`
+)
 
 var effectRules = map[EffectKind]effectRule{
-	PathLost:            {"it parts groups that have a path to each other: %s", byOperator, "check the groups' names, or link them another way first"},
+	PathLost:            {"it parts groups that have a path to each other: %s", byOperator, otherPathAdvice},
 	PathTooLong:         {"it makes paths longer than a message can travel: %s", byOperator, "link those groups more directly first"},
 	MostLinksRemoved:    {"it removes %s", ByOwnFile, ""},
 	TopologyRemoved:     {"it removes %s", ByFile | ByOwnFile, ""},

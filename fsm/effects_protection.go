@@ -62,8 +62,10 @@ func (t *tables) groupAuthenticates(group string) bool {
 // compareEnforcedGuard finds how a guard that is enforced after the change lets tenants do more.
 func (c *comparison) compareEnforcedGuard() {
 	was, will := c.before.guardEnforcingGroups(), c.after.guardEnforcingGroups()
+	guardedNothing := len(was) > 0 && c.before.TrustsNobody()
+	beginsToGuardNothing := c.after.TrustsNobody() && !slices.Equal(was, will) && !guardedNothing
 	// Before any groups are linked, the hubs may have yet to join.
-	if c.after.TrustsNobody() && c.before.pairs.len() > 0 && !slices.Equal(was, will) && (len(was) == 0 || !c.before.TrustsNobody()) {
+	if beginsToGuardNothing && c.before.pairs.len() > 0 {
 		c.add(GuardsNothing, strings.Join(will, ", "))
 		return
 	}

@@ -122,7 +122,8 @@ func (e endedSecrets) hasBeside(own groupSecrets, secret *slimcppb.GroupSecret) 
 		return !containsSecret(unexpired(own.effective(), e.now), secret)
 	}
 	digests := digestsOf(secret)
-	return hasEnded(e.pastSecrets.of(secret.GetGroup()), digests...) || e.pastSecrets.hasEndedInAnyGroup(digests) && !e.isValidForAnyGroup(secret)
+	return hasEnded(e.pastSecrets.of(secret.GetGroup()), digests...) ||
+		e.pastSecrets.hasEndedInAnyGroup(digests) && !e.isValidForAnyGroup(secret)
 }
 
 func (e endedSecrets) isValidForAnyGroup(wanted *slimcppb.GroupSecret) bool {

@@ -23,7 +23,8 @@ func (i SnapshotInfo) RestoreWarnings() (lines []string) {
 		lines = append(lines, "the restore replaces or drops the present secret of "+formatGroups(groups))
 	}
 	if i.HasUnknownSecrets {
-		lines = append(lines, "this cluster cannot know which secrets were replaced after the snapshot: whoever has an older one can register again, "+
+		lines = append(lines, "this cluster cannot know which secrets were replaced after the snapshot: "+
+			"whoever has an older one can register again, "+
 			`and a site with a newer one is refused. Set each such secret again with "slim-cp group add GROUP --secret-file FILE --force", `+
 			`from the file "secret" of its site, or with "slim-cp topology apply" if your file holds it`)
 	}

@@ -56,7 +56,8 @@ func (c *checker) checkPathLength(messages string, path []string, records []*fsm
 		return nil
 	}
 	return groupFinding(slimcppb.Reason_REASON_PATH_TOO_LONG, path[len(path)-1], "%s from %s to %v would pass %d nodes (%s), and a message passes %d at most",
-		messages, from, record.Name, count, strings.Join(path, " → "), fsm.MaxPathNodes).withGroups(path...).withRemedy("link the groups more directly")
+		messages, from, record.Name, count, strings.Join(path, " → "), fsm.MaxPathNodes).
+		withGroups(path...).withRemedy("link the groups more directly")
 }
 
 // countPathNodes counts the nodes that a message passes from the first gateway of a path to the

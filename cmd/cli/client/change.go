@@ -43,7 +43,9 @@ func (c *Client) Submit[Request, Response any](
 //
 // It attaches a request id, by which the control plane applies the change at most once. It retries once
 // if the replica was unavailable, as during an election.
-func (c *Client) callForChange(command *cobra.Command, action string, call func(context.Context, API) error, options ...grpc.DialOption) error {
+func (c *Client) callForChange(
+	command *cobra.Command, action string, call func(context.Context, API) error, options ...grpc.DialOption,
+) error {
 	progress := &Progress{}
 	c.ExpectChange()
 	unknown := false

@@ -55,7 +55,8 @@ func (k *Check) run(call func(...grpc.DialOption) error) error {
 	}
 	err := call(grpc.WithChainUnaryInterceptor(k.intercept))
 	isUnanswered := errors.Is(err, ErrNoCheck) || status.Code(err) == codes.Unavailable && exit.Code(err) != exit.UnknownOutcome
-	if canDoWithout := !k.DryRun && (k.Force || k.IsOptional); k.hasMetOldReplica && isUnanswered && canDoWithout {
+	canDoWithout := !k.DryRun && (k.Force || k.IsOptional)
+	if k.hasMetOldReplica && isUnanswered && canDoWithout {
 		return call()
 	}
 	return err
@@ -100,5 +101,6 @@ func (k *Check) intercept(
 
 // LacksCheck reports whether a call has failed because a replica does not know the service that checks changes.
 func LacksCheck(err error) bool {
-	return status.Code(err) == codes.Unimplemented && dial.ReadCallFailure(err).UnknownService == slimcppb.ChangeService_ServiceDesc.ServiceName
+	service := slimcppb.ChangeService_ServiceDesc.ServiceName
+	return status.Code(err) == codes.Unimplemented && dial.ReadCallFailure(err).UnknownService == service
 }

@@ -1397,8 +1397,10 @@ type RegisterNodeResponse struct {
 	Success           bool                   `protobuf:"varint,2,opt,name=success,proto3" json:"success,omitempty"`
 	Connections       []*Connection          `protobuf:"bytes,3,rep,name=connections,proto3" json:"connections,omitempty"`
 	Routes            []*Route               `protobuf:"bytes,4,rep,name=routes,proto3" json:"routes,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Why the node is refused, for its log. Nodes before 3.6.1 ignore it.
+	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RegisterNodeResponse) Reset() {
@@ -1457,6 +1459,13 @@ func (x *RegisterNodeResponse) GetRoutes() []*Route {
 		return x.Routes
 	}
 	return nil
+}
+
+func (x *RegisterNodeResponse) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
 }
 
 type DeregisterNodeRequest struct {
@@ -1658,12 +1667,13 @@ const file_proto_controller_v1_controller_proto_rawDesc = "" +
 	"\vconnections\x18\x04 \x03(\v2$.controller.proto.v1.ConnectionEntryR\vconnections\x122\n" +
 	"\x06routes\x18\x05 \x03(\v2\x1a.controller.proto.v1.RouteR\x06routes\x12 \n" +
 	"\vcredentials\x18\x06 \x01(\tR\vcredentialsB\x0e\n" +
-	"\f_domain_name\"\xd7\x01\n" +
+	"\f_domain_name\"\xef\x01\n" +
 	"\x14RegisterNodeResponse\x12.\n" +
 	"\x13original_message_id\x18\x01 \x01(\tR\x11originalMessageId\x12\x18\n" +
 	"\asuccess\x18\x02 \x01(\bR\asuccess\x12A\n" +
 	"\vconnections\x18\x03 \x03(\v2\x1f.controller.proto.v1.ConnectionR\vconnections\x122\n" +
-	"\x06routes\x18\x04 \x03(\v2\x1a.controller.proto.v1.RouteR\x06routes\"F\n" +
+	"\x06routes\x18\x04 \x03(\v2\x1a.controller.proto.v1.RouteR\x06routes\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"F\n" +
 	"\x15DeregisterNodeRequest\x12-\n" +
 	"\x04node\x18\x01 \x01(\v2\x19.controller.proto.v1.NodeR\x04node\"b\n" +
 	"\x16DeregisterNodeResponse\x12.\n" +

@@ -49,10 +49,12 @@ type Type uint32
 const (
 	Data             Type = 1
 	DataAck          Type = 2
+	ResendRequest    Type = 3
 	DiscoveryRequest Type = 5
 	DiscoveryReply   Type = 6
 	JoinRequest      Type = 7
 	JoinReply        Type = 8
+	LeaveRequest     Type = 9
 	GroupUpdate      Type = 11
 	GroupWelcome     Type = 12
 	GroupClose       Type = 13
@@ -61,6 +63,16 @@ const (
 	MemberState      Type = 18
 	RejoinRequest    Type = 19
 )
+
+// NeedsReplyInSession reports whether the type is sent in a session that is already open, and makes its
+// receiver reply or acknowledge. Data counts, since the receiving application may answer it.
+func (t Type) NeedsReplyInSession() bool {
+	switch t {
+	case Data, ResendRequest, LeaveRequest, GroupUpdate, GroupClose, RejoinRequest:
+		return true
+	}
+	return false
+}
 
 // IsCommand reports whether the type manages a session. The others are application data, its
 // acknowledgement or retransmission, or belong to no session.

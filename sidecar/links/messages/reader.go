@@ -105,7 +105,8 @@ func NewClientReader(hooks Hooks) *Reader {
 func NewServerReader(hooks Hooks) *Reader { return &Reader{hooks: hooks, expectedPreface: "\x00"} }
 
 // Reinsert queues messages that Hooks.Withhold has taken out of the stream. The next Read that reaches
-// a boundary between messages forwards them, even if that Read gets no bytes.
+// a boundary between messages forwards them, even if that Read gets no bytes. If Hooks.Withhold or
+// Hooks.Blanks calls Reinsert, they go ahead of the message that the hook is called for.
 func (r *Reader) Reinsert(messages []byte) { r.toReinsert = append(r.toReinsert, messages...) }
 
 // BytesToReinsert returns the size of the messages that were passed to Reinsert and are not forwarded yet.
@@ -194,7 +195,7 @@ func (r *Reader) scanMessages(data []byte, out *Output) error {
 			return err
 		}
 		if r.previewEnd > 0 {
-			r.continuePreview()
+			r.continuePreview(out)
 		}
 		if r.passesCurrentMessage || r.scanner.isAtEnd() {
 			r.flushBuffered(out)
@@ -247,7 +248,7 @@ func (r *Reader) blankBuffered() {
 
 // continuePreview lets a Previewed message go on, blanked or not, once enough of it has arrived. One
 // that has turned out to be unreadable goes on unchanged.
-func (r *Reader) continuePreview() {
+func (r *Reader) continuePreview(out *Output) {
 	isUnreadable := r.passesCurrentMessage
 	if !isUnreadable && len(r.buffered) < r.previewEnd && !r.scanner.isAtEnd() {
 		return
@@ -255,6 +256,7 @@ func (r *Reader) continuePreview() {
 	if !isUnreadable && r.hooks.Blanks(r.buffered) {
 		r.blankBuffered()
 	}
+	r.flushReinserted(out)
 	r.previewEnd, r.passesCurrentMessage = 0, true
 }
 
@@ -262,6 +264,7 @@ func (r *Reader) continuePreview() {
 // for Hooks.Withhold, that hook may keep it instead.
 func (r *Reader) flushBuffered(out *Output) {
 	if r.passesCurrentMessage || !r.hooks.Withhold(r.buffered) {
+		r.flushReinserted(out)
 		out.addData(r.stream, r.buffered)
 	}
 	r.buffered = r.buffered[:0]

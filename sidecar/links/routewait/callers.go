@@ -65,7 +65,7 @@ func (s *Delayer) KeepsRoute(wire *dataplanepb.Name) bool {
 	if q := s.queryByNameHash[hash]; q != nil && len(q.waitingMessages) == 0 {
 		s.endQuery(q.encoded.GetId(), false) // Drop the open query: its answer may already be in flight, and would confirm the old routes.
 	}
-	s.markLazilyQueried([]uint64{hash})
+	s.markLazilyQueried([]fsm.Name{name}, func(fsm.Name) bool { return true }) // The node is about to lose the route.
 	if !s.callers.takeRecentCall(hash) {
 		return false
 	}

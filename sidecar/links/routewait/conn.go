@@ -31,6 +31,10 @@ type conn struct {
 	// mu is held during a write, so that a released message is not inserted into the middle of one.
 	mu     sync.Mutex
 	reader *messages.Reader
+	// The times in recentSenders count from openedAt. writeBeganAt is that of the current write.
+	recentSenders recentSenders
+	openedAt      time.Time
+	writeBeganAt  time.Duration
 
 	// releasedMessages has the messages whose wait is over, and that are not written yet. It is guarded
 	// by Delayer.mu.
@@ -43,9 +47,9 @@ type conn struct {
 // Wrap wraps the two ends of a link, so that messages written to them can be delayed, and echoes are
 // dropped. Each goroutine that writes a released message runs within runRecovering, which may recover its panic.
 func (s *Delayer) Wrap(remote, node net.Conn, runRecovering func(run func())) (_, _ net.Conn) {
-	filter := echoes.NewFilter()
-	toRemote := &conn{Conn: remote, stage: s, echoes: filter, runRecovering: runRecovering, isFromNode: true}
-	toNode := &conn{Conn: node, stage: s, echoes: filter, runRecovering: runRecovering, reverse: toRemote}
+	filter, now := echoes.NewFilter(), time.Now()
+	toRemote := &conn{Conn: remote, stage: s, echoes: filter, runRecovering: runRecovering, openedAt: now, isFromNode: true}
+	toNode := &conn{Conn: node, stage: s, echoes: filter, runRecovering: runRecovering, openedAt: now, reverse: toRemote}
 	toRemote.reverse = toNode
 	toRemote.reader, toNode.reader = messages.NewServerReader(toRemote.hooks()), messages.NewClientReader(toNode.hooks())
 	return toRemote, toNode
@@ -53,10 +57,14 @@ func (s *Delayer) Wrap(remote, node net.Conn, runRecovering func(run func())) (_
 
 func (c *conn) hooks() messages.Hooks {
 	return messages.Hooks{
-		// An echo takes the slow path, on which it can be blanked.
+		// An echo takes the slow path, on which it can be blanked. So does a message that may have to wait.
 		SkipsParsing: func(message []byte) bool {
 			p, ok := messages.ReadPublication(message)
-			return !ok || !p.Type.IsCommand() && !c.isEcho(&p)
+			if !ok || p.Type.IsCommand() {
+				return !ok
+			}
+			_, mayWait := c.mayBeRestored(&p)
+			return !mayWait && !c.isEcho(&p)
 		},
 		Decide: func(head messages.MessageHead) (messages.Verdict, error) {
 			switch {
@@ -69,7 +77,11 @@ func (c *conn) hooks() messages.Hooks {
 		},
 		Blanks: func(start []byte) bool {
 			p, ok := messages.ReadPublication(start)
-			return ok && c.dropsEcho(&p)
+			if !ok || c.dropsEcho(&p) {
+				return ok
+			}
+			c.delayIfRestored(&p, nil)
+			return false
 		},
 		OnUnreadable: func(error) error { return nil },
 		Withhold: func(message []byte) bool {
@@ -82,7 +94,7 @@ func (c *conn) hooks() messages.Hooks {
 				return false
 			}
 			h, ok := handshakeOf(&p)
-			return ok && c.stage.maybeDelay(c, &h, message)
+			return ok && c.stage.maybeDelay(c, &h, message) || c.delayIfRestored(&p, message)
 		},
 		OnStreamEnd: func() {
 			c.stage.releaseAllOf(c)
@@ -114,6 +126,7 @@ func (c *conn) dropsEcho(p *messages.Publication) bool {
 func (c *conn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.writeBeganAt = time.Since(c.openedAt)
 	return messages.Forward(c.Conn, p, c.read)
 }
 

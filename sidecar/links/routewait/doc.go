@@ -18,6 +18,7 @@
 //	queries.go    which names are new, and what the leader has yet to answer
 //	handshake.go  which messages begin a session
 //	waits.go      decides which of them wait, and what becomes of retries
+//	restored.go   delays the first messages of a restored session, which has no handshake
 //	closing.go    which closed channels could still mislead a request
 //	callers.go    which routes of withdrawn names stay, since their client may be back
 //	conn.go       takes delayed messages out of a link, and puts them back; drops what package echoes finds

@@ -35,18 +35,29 @@ const (
 // query asks the leader whether a name's routes are set on all nodes, or are gone. It exists until it
 // is answered or times out.
 type query struct {
-	name            fsm.Name
-	encoded         *slimcppb.RouteQuery
-	sentAt          time.Time
-	expiry          *time.Timer
-	ended           chan struct{}
-	waitingMessages map[*delayedMessage]struct{}
+	name    fsm.Name
+	encoded *slimcppb.RouteQuery
+	sentAt  time.Time
+	expiry  *time.Timer
+	ended   chan struct{}
+	// waitingMessages is in the order of arrival, which is also that of the release.
+	waitingMessages []*delayedMessage
+	// isForFirstRoutes is true if the node has been without a route for the name. Only then does a
+	// restored session wait.
+	isForFirstRoutes bool
 	// chargedTo is the link whose message first needed the query, or nil. The query's memory counts
 	// towards that link's limit.
 	chargedTo *conn
 	// serviceHash is the query's key in Delayer.removalQueries, if it is about a closed channel or an
 	// ended instance.
 	serviceHash uint64
+}
+
+// lazyName is a name that may still lack routes, and has no query yet.
+type lazyName struct {
+	until time.Time
+	// isForFirstRoutes is passed on to the name's query.
+	isForFirstRoutes bool
 }
 
 func (q *query) chargeTo(c *conn) {
@@ -71,40 +82,43 @@ func (s *Delayer) ObserveRoutes(command *controllerpb.ConfigurationCommand) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var lazy []uint64
+	var lazy []fsm.Name
 	for _, route := range routes {
 		name, err := fsm.ParseName(route.GetName())
 		if err != nil || fsm.IsPinnedName(route.GetName()) || name.ID == fsm.SpareID {
 			continue
 		}
-		hash := s.hash(name)
-		delete(s.unroutedNameHashes, hash)
+		delete(s.unroutedNameHashes, s.hash(name))
 		switch {
 		case !s.isActive():
 		case len(routes) < manyRoutes && len(s.queries) < maxQueries/2:
 			s.findOrOpenQuery(name)
 		default:
-			lazy = append(lazy, hash)
+			lazy = append(lazy, name)
 		}
 	}
-	s.markLazilyQueried(lazy)
+	if len(lazy) > 0 {
+		s.markLazilyQueried(lazy, s.node.LacksName)
+	}
 }
 
 // markLazilyQueried records, for lazyQueryWindow, that these names may still lack routes; at most
 // maxLazyNames are recorded. The leader is queried about such a name only if it sends a request.
-func (s *Delayer) markLazilyQueried(hashes []uint64) {
-	hashes = hashes[:min(len(hashes), maxLazyNames-len(s.lazyUntilByNameHash))]
-	if len(hashes) == 0 {
+func (s *Delayer) markLazilyQueried(names []fsm.Name, isWithoutRoute func(fsm.Name) bool) {
+	names = names[:min(len(names), maxLazyNames-len(s.lazyByNameHash))]
+	if len(names) == 0 {
 		return
 	}
-	until := time.Now().Add(lazyQueryWindow)
-	for _, hash := range hashes {
-		s.lazyUntilByNameHash[hash] = until
+	until, hashes := time.Now().Add(lazyQueryWindow), make([]uint64, len(names))
+	for i, name := range names {
+		hash := s.hash(name)
+		s.lazyByNameHash[hash] = lazyName{until: until, isForFirstRoutes: s.lazyByNameHash[hash].isForFirstRoutes || isWithoutRoute(name)}
+		hashes[i] = hash
 	}
 	s.afterWithLock(lazyQueryWindow, func() {
 		for _, hash := range hashes {
-			if s.lazyUntilByNameHash[hash].Equal(until) { // Keep the name if a later call has extended its time.
-				delete(s.lazyUntilByNameHash, hash)
+			if s.lazyByNameHash[hash].until.Equal(until) { // Keep the name if a later call has extended its time.
+				delete(s.lazyByNameHash, hash)
 			}
 		}
 	})
@@ -118,7 +132,7 @@ func (s *Delayer) markLazilyQueried(hashes []uint64) {
 // sidecar does not know.
 func (s *Delayer) mayLackRoutes(name fsm.Name, leavesNode bool) bool {
 	hash := s.hash(name)
-	if _, isLazy := s.lazyUntilByNameHash[hash]; isLazy || s.queryByNameHash[hash] != nil {
+	if _, isLazy := s.lazyByNameHash[hash]; isLazy || s.queryByNameHash[hash] != nil {
 		return true
 	}
 	mayBeOfPeer := leavesNode && s.node.HasPeers()
@@ -129,7 +143,9 @@ func (s *Delayer) mayLackRoutes(name fsm.Name, leavesNode bool) bool {
 func (s *Delayer) findOrOpenQuery(name fsm.Name) *query {
 	hash := s.hash(name)
 	if s.queryByNameHash[hash] == nil {
-		s.queryByNameHash[hash] = s.openQuery(name, nil)
+		q := s.openQuery(name, nil)
+		q.isForFirstRoutes = s.lazyByNameHash[hash].isForFirstRoutes || s.node.LacksName(name)
+		s.queryByNameHash[hash] = q
 	}
 	return s.queryByNameHash[hash]
 }
@@ -140,7 +156,7 @@ func (s *Delayer) openQuery(name fsm.Name, channel []byte) *query {
 	s.lastQueryID++
 	q := &query{
 		name: name, encoded: &slimcppb.RouteQuery{Id: s.lastQueryID, Name: encodeName(name), Channel: channel},
-		ended: make(chan struct{}), waitingMessages: map[*delayedMessage]struct{}{},
+		ended: make(chan struct{}),
 	}
 	q.expiry = s.afterWithLock(maxWait, func() { s.endQuery(q.encoded.GetId(), false) })
 	s.queries[s.lastQueryID] = q
@@ -186,7 +202,7 @@ func (s *Delayer) endQuery(id uint64, confirmed bool) {
 	if q.chargedTo != nil {
 		q.chargedTo.chargedBytes -= q.bytes()
 	}
-	for w := range q.waitingMessages {
+	for _, w := range q.waitingMessages {
 		w.queries = slices.DeleteFunc(w.queries, func(other *query) bool { return other == q })
 		if w.routesUnconfirmed = w.routesUnconfirmed || !confirmed; len(w.queries) == 0 {
 			s.release(w)
@@ -198,7 +214,7 @@ func (s *Delayer) endQuery(id uint64, confirmed bool) {
 		return
 	}
 	delete(s.queryByNameHash, hash)
-	delete(s.lazyUntilByNameHash, hash)
+	delete(s.lazyByNameHash, hash)
 	if q.chargedTo != nil && s.node.LacksName(q.name) {
 		if len(s.unroutedNameHashes) == maxUnrouted {
 			clear(s.unroutedNameHashes)

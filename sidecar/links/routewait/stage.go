@@ -54,9 +54,9 @@ type Delayer struct {
 	// removalQueries has the open queries whether the routes of closed channels and ended instances are
 	// gone, keyed by hashOfService.
 	removalQueries map[uint64][]*query
-	// lazyUntilByNameHash has the names that may still lack routes, but about which the leader is
-	// queried only if they send a request. The value is when the entry expires.
-	lazyUntilByNameHash map[uint64]time.Time
+	// lazyByNameHash has the names that may still lack routes, but about which the leader is queried
+	// only if they send a request.
+	lazyByNameHash map[uint64]lazyName
 	// unroutedNameHashes has the names for which the node still had no route when the query about them
 	// ended. Their messages are not delayed again.
 	unroutedNameHashes map[uint64]bool
@@ -82,8 +82,9 @@ type Counts struct {
 func New() *Delayer {
 	return &Delayer{
 		seed: maphash.MakeSeed(), queryOpened: make(chan struct{}, 1), lastQueryID: rand.Uint64(),
-		queries: map[uint64]*query{}, queryByNameHash: map[uint64]*query{}, lazyUntilByNameHash: map[uint64]time.Time{}, unroutedNameHashes: map[uint64]bool{},
-		removalQueries: map[uint64][]*query{}, delayedMessages: map[exchangeKey]*delayedMessage{}, invitations: map[member]*invitation{},
+		queries: map[uint64]*query{}, queryByNameHash: map[uint64]*query{}, lazyByNameHash: map[uint64]lazyName{},
+		unroutedNameHashes: map[uint64]bool{}, removalQueries: map[uint64][]*query{},
+		delayedMessages: map[exchangeKey]*delayedMessage{}, invitations: map[member]*invitation{},
 	}
 }
 

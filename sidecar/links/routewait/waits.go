@@ -7,7 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
-// Four kinds of message are delayed, each until the routes are set for a name that its sender has just announced:
+// Four kinds of handshake are delayed, each until the routes are set for a name that its sender has just announced:
 //
 //	a discovery request                      the client's name
 //	the state of a member that returns       the member's name
@@ -50,6 +50,8 @@ type exchangeKey struct {
 	// link is the connection that carries a message to a channel, and nil for other messages. A copy of
 	// the message on another link is not a retry, and is delayed separately.
 	link *conn
+	// isRestored marks the key of all that a sender of restored sessions sends over link (see restored.go).
+	isRestored bool
 }
 
 // invitation has the data from a join request that is needed to delay the invited member's acknowledgement.
@@ -65,10 +67,12 @@ type invitation struct {
 type delayedMessage struct {
 	key  exchangeKey
 	conn *conn
-	// message, queries and timeout are nil once the message has been released.
+	// message, queries and timeout are nil once the message has been released. For restored sessions,
+	// message has several messages, and firstID identifies the first.
 	message []byte
 	queries []*query
 	timeout *time.Timer
+	firstID sessionMessageID
 	// routesUnconfirmed is true if one of the message's queries has ended without the leader confirming
 	// the routes.
 	routesUnconfirmed bool
@@ -96,6 +100,7 @@ func (s *Delayer) maybeDelay(c *conn, h *handshake, message []byte) bool {
 	case h.kind == messages.GroupClose:
 		s.onChannelClose(c, h)
 	case h.kind == messages.DiscoveryReply, h.kind == messages.JoinReply:
+		s.endFirstRoutes(sender.name)
 		if request := s.delayedMessages[exchangeKey{sender: receiver, messageID: h.messageID}]; request != nil && request.conn == c.reverse {
 			request.blankDuplicateReply(message)
 		}
@@ -180,7 +185,7 @@ func (s *Delayer) beginWait(w *delayedMessage, limit time.Duration, queries ...*
 	s.delayedMessages[w.key] = w
 	w.message, w.queries = slices.Clone(w.message), queries
 	for _, q := range queries {
-		q.waitingMessages[w] = struct{}{}
+		q.waitingMessages = append(q.waitingMessages, w)
 		q.chargeTo(w.conn)
 	}
 	w.conn.chargedBytes += structOverheadBytes + len(w.message)
@@ -197,12 +202,17 @@ func (s *Delayer) release(w *delayedMessage) {
 	}
 	w.timeout.Stop()
 	for _, q := range w.queries {
-		delete(q.waitingMessages, w)
+		q.waitingMessages = slices.DeleteFunc(q.waitingMessages, func(other *delayedMessage) bool { return other == w })
+	}
+	if len(w.queries) > 0 {
+		s.endFirstRoutes(w.key.sender.name)
 	}
 	w.conn.queueReleased(w.message)
 	w.message, w.queries, w.timeout = nil, nil, nil
 	s.afterWithLock(retryWindow, func() {
-		delete(s.delayedMessages, w.key)
+		if s.delayedMessages[w.key] == w { // A sender that has restarted again has a new wait under the same key.
+			delete(s.delayedMessages, w.key)
+		}
 		w.conn.chargedBytes -= structOverheadBytes
 	})
 }

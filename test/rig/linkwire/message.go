@@ -19,11 +19,13 @@ const (
 	DiscoveryReply   = 6
 	JoinRequest      = 7
 	JoinReply        = 8
+	LeaveRequest     = 9
 	GroupUpdate      = 11
 	GroupClose       = 13
 	GroupAck         = 15
 	Heartbeat        = 17
 	MemberState      = 18
+	RejoinRequest    = 19
 )
 
 // Message is a publication.

@@ -17,9 +17,8 @@ const (
 var errTooDeep = errors.New("the configuration is nested too deeply")
 
 // Config returns the JSON of a connection's configuration with only its harmless values. Keys keep
-// their order and values their types, so programs that parse the configuration keep working. A masked
-// string becomes Mask, a number 0 and a boolean false. Null and the empty string stay, since they show
-// that nothing is set.
+// their order. A masked value becomes Mask, also a number or a boolean: 0 or false would read as the
+// node's setting. Null and the empty string stay, since they show that nothing is set.
 //
 //	{"auth":{"type":"basic","password":"x"}}  →  {"auth":{"type":"basic","password":"(redacted)"}}
 //
@@ -111,10 +110,6 @@ func (r rule) apply(scalar any) any {
 		return URL(text)
 	case r.keep, scalar == nil, scalar == "":
 		return scalar
-	case isText:
-		return Mask
-	case scalar == true, scalar == false:
-		return false
 	}
-	return 0
+	return Mask
 }

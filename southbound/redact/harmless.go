@@ -50,7 +50,7 @@ var authSettings = spireRule(rulesByKey{
 	"issuer_url": keptURL,
 	"claims":     objectRule(rulesByKey{"issuer": keptURL}, "audience", "subject"),
 	"key":        objectRule(nil, "type", "algorithm", "format"),
-}, "duration", "audience", "scope", "timeout", "jwks_ttl", "claim_cache_ttl", "subject_binding")
+}, "duration", "audience", "scope", "timeout", "jwks_ttl", "claim_cache_ttl", "subject_binding", "allow_any_issuer")
 
 // clientSettings is the rule for a whole configuration. Rules apply by path: "endpoint" is kept at the
 // top level, but masked below "headers" or "metadata".
@@ -66,4 +66,4 @@ var clientSettings = objectRule(rulesByKey{
 	"backoff":     {keep: true, children: objectRule(nil, "type", "base", "factor", "max_delay", "interval", "max_attempts", "jitter").children},
 	"auth_method": {keep: true, children: rulesByKey{"spire": objectRule(nil, "trust_domain")}},
 }, "link_id", "connection_type", "server_name", "compression", "rate_limit", "connect_timeout", "request_timeout",
-	"buffer_size", "require_header_mac", "tls_required", "timeout")
+	"buffer_size", "require_header_mac", "tcp_nodelay", "tls_required", "timeout")

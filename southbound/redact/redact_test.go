@@ -11,7 +11,7 @@ const plainLink = `{"endpoint":"http://127.0.0.1:14602","origin":null,"server_na
 	`"tls":{"source":{"type":"none"},"ca_source":{"type":"file","path":"/etc/slim/ca.pem"},"include_system_ca_certs_pool":true,` +
 	`"tls_version":"tls1.3","reload_interval":null,"insecure":true,"insecure_skip_verify":false},` +
 	`"keepalive":{"tcp_keepalive":"10s","http2_keepalive":"3s","timeout":"5s","keep_alive_while_idle":true},` +
-	`"proxy":{"url":null,"tls":{"insecure":true},"username":null,"password":null,"headers":{}},` +
+	`"tcp_nodelay":true,"proxy":{"url":null,"tls":{"insecure":true},"username":null,"password":null,"headers":{}},` +
 	`"connect_timeout":"0y","request_timeout":"0y","buffer_size":null,"headers":{},"auth":{"type":"none"},` +
 	`"backoff":{"type":"exponential","base":100,"factor":1,"max_delay":"1s","max_attempts":18446744073709551615,"jitter":true},` +
 	`"metadata":null,"link_id":"link-1","require_header_mac":true,"connection_type":"remote"}`
@@ -24,6 +24,11 @@ var configs = []struct{ name, given, want string }{
 		"the form of a full state",
 		`{"tls_required":true,"auth_method":{"spire":{"trust_domain":"a"}},"timeout":5,"backoff":2000}`,
 		`{"tls_required":true,"auth_method":{"spire":{"trust_domain":"a"}},"timeout":5,"backoff":2000}`,
+	},
+	{
+		"the switches of a JWT",
+		`{"auth":{"type":"jwt","allow_any_issuer":true,"subject_binding":"warn"}}`,
+		`{"auth":{"type":"jwt","allow_any_issuer":true,"subject_binding":"warn"}}`,
 	},
 	{"a password", `{"auth":{"type":"basic","username":"u","password":"x"}}`, `{"auth":{"type":"basic","username":*,"password":*}}`},
 	{"a private key", `{"tls":{"source":{"type":"pem","cert":"x","key":"x"}}}`, `{"tls":{"source":{"type":"pem","cert":*,"key":*}}}`},
@@ -47,7 +52,7 @@ var configs = []struct{ name, given, want string }{
 		`{"headers":{"endpoint":"x"},"metadata":{"tls":{"tls_version":"x"}},"tls.tls_version":"x","Link_ID":"x"}`,
 		`{"headers":{"endpoint":*},"metadata":{"tls":{"tls_version":*}},"tls.tls_version":*,"Link_ID":*}`,
 	},
-	{"unknown keys of each type", `{"new":["x",1234,true,null,"",{"a":[1.5]},[]]}`, `{"new":[*,0,false,null,"",{"a":[0]},[]]}`},
+	{"unknown keys of each type", `{"new":["x",1234,true,false,null,"",{"a":[1.5]},[]]}`, `{"new":[*,*,*,*,null,"",{"a":[*]},[]]}`},
 	{"a harmless key that has become an object", `{"link_id":{"token":"x"},"auth":"x"}`, `{"link_id":{"token":*},"auth":*}`},
 	{"a key twice", `{"auth":{"password":"x"},"auth":null}`, `{"auth":{"password":*},"auth":null}`},
 	{"text behind the object", `{"link_id":"a"} password`, `{"link_id":"a"}`},

@@ -4,6 +4,7 @@
 set -euo pipefail
 
 program=${1:?usage: upstream.sh slim|slim-control-plane}
+# The published figures are of this release. It is not the one that the guides name.
 version=3.4.6
 dir=${XDG_CACHE_HOME:-$HOME/.cache}/slim-cp/upstream/$version
 

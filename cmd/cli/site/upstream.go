@@ -4,7 +4,7 @@ package site
 // Rust crate and its image. Upstream builds an image for each release of the crate. The Python package
 // slim-bindings is numbered separately, and its versions match no image.
 const (
-	NodeVersion = "3.4.6"
+	NodeVersion = "3.6.1"
 	NodeCrate   = "agntcy-slim@" + NodeVersion
 	NodeImage   = "ghcr.io/agntcy/slim:" + NodeVersion
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/site"
 )
 
-// nodeVersion matches the node's image, its crate, its tag in values for upstream's chart, and prose like "SLIM 3.4.6".
+// nodeVersion matches the node's image, its crate, its tag in values for upstream's chart, and prose like "SLIM 3.6.1".
 var nodeVersion = regexp.MustCompile(`(?:agntcy/slim:|agntcy-slim@|slim:\n +image: \{tag: "?)([\w.-]*\w)|\bSLIM (3\.\d+\.\d+)`)
 
 // wantNodeVersion reports whether a text names a version of the node, and fails for any but the constant's.

@@ -1,6 +1,6 @@
 # Values for upstream's node chart, v2.2.0, whose pods get a sidecar by kustomization.yaml.
 slim:
-  image: {tag: 3.4.6} # The chart's default is a 2.x.
+  image: {tag: 3.6.1} # The chart's default is a 2.x.
   # The chart's controller server takes commands from anybody, so it is closed.
   service: {control: []}
   config:

@@ -3,11 +3,10 @@
 import asyncio
 import sys
 
-from a2a.client import Client, minimal_agent_card
+from a2a.client import minimal_agent_card
 from a2a.helpers import get_stream_response_text, new_text_message
 from a2a.types import Role, SendMessageRequest
 from common import BERLIN, SECRET, first_call, run
-from renewal import Renewing
 from slima2a import client_transport, setup_slim_client
 
 
@@ -20,15 +19,10 @@ async def main(first: str, *others: str) -> None:
         slimrpc_channel_factory=client_transport.slimrpc_channel_factory(app, connection),
     )
     card = minimal_agent_card("demo/agents/greeter", ["slimrpc"])
-
-    async def new_client() -> Client:
-        return client_transport.MultiAgentClientFactory(config).create(card)
-
-    greeter = Renewing(new_client, lambda client: client.close())  # Each client has a Channel of SlimRPC.
+    client = client_transport.MultiAgentClientFactory(config).create(card)
 
     async def ask(text: str) -> None:
         question = SendMessageRequest(message=new_text_message(text, role=Role.ROLE_USER))
-        client = await greeter.current()
         async for answer in client.send_message(question):
             print(get_stream_response_text(answer))
 

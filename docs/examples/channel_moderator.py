@@ -1,13 +1,11 @@
 """A moderator in Berlin that opens a channel with MLS, invites members and speaks to them."""
 
 import argparse
-import uuid
 from datetime import timedelta
 from functools import partial
 
 import slim_bindings as slim
-from common import BERLIN, connect, first_call, in_time, name_of, run, texts
-from renewal import Renewing
+from common import BERLIN, connect, first_call, in_time, name_of, run
 
 
 async def main(members: list[slim.Name], speech: list[str]) -> None:
@@ -22,31 +20,24 @@ async def main(members: list[slim.Name], speech: list[str]) -> None:
         mls_settings=slim.MlsSettings(header_integrity_validation_percent=100, max_seen_control_message_ids_size=None),
     )
 
-    async def open_channel() -> slim.Session:
-        # A channel and its successor are open together for a moment, so each has a name of its own.
-        channel = await in_time(app.create_session_and_wait_async(config, name_of(f"demo/channels/news-{uuid.uuid4()}")))
-        for member in members:
-            await in_time(app.set_route_async(member, connection))
-            await first_call(partial(channel.invite_and_wait_async, member))
-        return channel
+    channel = await in_time(app.create_session_and_wait_async(config, name_of("demo/channels/news")))
+    for member in members:
+        await in_time(app.set_route_async(member, connection))
+        await first_call(partial(channel.invite_and_wait_async, member))
 
-    async def close_channel(channel: slim.Session) -> None:
-        try:
-            for member in members:
-                await in_time(channel.remove_and_wait_async(member))
-        finally:  # The moderator leaves last.
-            await app.delete_session_async(channel)
-
-    news = Renewing(open_channel, close_channel)
-    async for text in texts(speech):
-        channel = await news.current()
+    for text in speech:
         # One message is under way at a time, so no queue fills. The wait also succeeds if the retries run out.
         await in_time(channel.publish_and_wait_async(text.encode(), None, None))
-    await news.close()
+
+    try:
+        for member in members:
+            await in_time(channel.remove_and_wait_async(member))
+    finally:  # The moderator leaves last.
+        await app.delete_session_async(channel)
 
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("members", nargs="+", help="the last part of each member's name")
-parser.add_argument("--say", nargs="+", default=["welcome", "goodbye"], help='the messages; "-" reads them from the input')
+parser.add_argument("--say", nargs="+", default=["welcome", "goodbye"], help="the messages")
 options = parser.parse_args()
 run(main([name_of(f"demo/members/{member}") for member in options.members], options.say))

@@ -1,11 +1,9 @@
-"""What the examples share: the nodes' addresses, a connection, a timeout, a patient first call, and their input."""
+"""What the examples share: the nodes' addresses, a connection, a timeout and a patient first call."""
 
 import asyncio
 import contextlib
-import io
 import os
 import sys
-import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from datetime import timedelta
 
@@ -76,25 +74,6 @@ async def messages(session: slim.Session) -> AsyncIterator[bytes]:
             if "closed" in str(error):  # The library has no type for this error.
                 return
             print(f"The session goes on after an error: {error}", file=sys.stderr)
-
-
-async def texts(arguments: list[str]) -> AsyncIterator[str]:
-    """Yields the arguments, and in place of "-" each line of the input."""
-    for argument in arguments:
-        if argument != "-":
-            yield argument
-            continue
-        while line := await read_line():
-            yield line.decode().rstrip("\r\n")
-
-
-async def read_line() -> bytes:
-    """Waits in a daemon thread, since Ctrl-C would have to wait for a thread of asyncio.to_thread."""
-    loop = asyncio.get_running_loop()
-    line: asyncio.Future[bytes] = loop.create_future()
-    unbuffered = io.FileIO(sys.stdin.fileno(), closefd=False)
-    threading.Thread(target=lambda: loop.call_soon_threadsafe(line.set_result, unbuffered.readline()), daemon=True).start()
-    return await line
 
 
 def run(main: Coroutine[None, None, None]) -> None:

@@ -21,10 +21,8 @@ func TestAging(t *testing.T) {
 	f := startOldFleet(g)
 	// Messages pass each link, so no ping is under way whose deadline a jump of the clock would pass.
 	f.settle(f.nodes)
-	// These calls also outlast the moderator's wait for its acknowledgement, which a jump would end with a timeout.
 	f.expectNewClients("the start")
 	for _, age := range []time.Duration{
-		50 * time.Minute, // The examples renew in time.
 		65 * time.Minute, // The first tokens have expired.
 		3 * time.Hour,    // Listeners have passed their default max_connection_age.
 		300 * 24 * time.Hour,

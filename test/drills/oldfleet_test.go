@@ -21,6 +21,7 @@ const (
     - {match: "demo/*/*", announce: [hub-a, hub-b, berlin, paris]}
 guard: {trusted: [hub-a, hub-b], mode: enforce}
 `
+	examples   = "../../docs/examples/"
 	wholeFleet = "slim-cp cluster status --wait; slim-cp status --strict --wait --expect-nodes 5"
 	// panicLine is what a node logs when it cuts a connection for its age, and at any other panic.
 	panicLine = "panicked"
@@ -34,8 +35,6 @@ type oldFleet struct {
 	active, spare, berlin *computer
 	// nodes has those of the active hub, Berlin, both pods and the spare, in this order.
 	nodes []*machine
-	// These are the programs of docs/examples that the test talks with.
-	rpcClient, moderator, member *process.Process
 
 	began time.Time
 	tags  atomic.Int64
@@ -100,12 +99,8 @@ func (f *oldFleet) settle(nodes []*machine) {
 	f.await("the first messages", func() bool { return f.lab.traffic.steady(2 * time.Second) })
 	f.began = time.Now()
 
-	const examples = "../../docs/examples/"
-	berlin, firstPod, secondPod := f.nodes[1], f.nodes[2], f.nodes[3]
+	firstPod := f.nodes[2]
 	f.runAt(firstPod, "rpc-server", examples+"rpc_server.py")
-	f.member = f.runAt(secondPod, "member", examples+"channel_member.py", "ada")
-	f.rpcClient = f.runAt(berlin, "rpc-client", examples+"rpc_client.py", "-")
-	f.moderator = f.runAt(berlin, "moderator", examples+"channel_moderator.py", "ada", "--say", "-")
 	f.expectExamples()
 }
 
@@ -116,13 +111,20 @@ func (f *oldFleet) startCrowd(n *machine) {
 
 func (f *oldFleet) newTag() string { return fmt.Sprintf("n%06d", f.tags.Add(1)) }
 
-// expectExamples sends one call of SlimRPC and one message with MLS, which the test does not repeat.
+// expectExamples calls the old SlimRPC server, and opens a channel with MLS. Its clients are new each
+// time, since their sessions would last only an hour with bindings before 3.7.
 func (f *oldFleet) expectExamples() {
-	tag := f.newTag()
-	f.rpcClient.WriteLine(f.t, tag)
-	f.moderator.WriteLine(f.t, tag)
-	f.rpcClient.WaitStdout(f.t, "Paris greets "+tag, setupTime)
-	f.member.WaitStdout(f.t, "ada hears: "+tag, setupTime)
+	berlin, secondPod, tag := f.nodes[1], f.nodes[3], f.newTag()
+	member := f.runAt(secondPod, "member-"+tag, examples+"channel_member.py", tag)
+	client := f.runAt(berlin, "rpc-client-"+tag, examples+"rpc_client.py", tag)
+	moderator := f.runAt(berlin, "moderator-"+tag, examples+"channel_moderator.py", tag, "--say", "hello")
+	client.WaitStdout(f.t, "Paris greets "+tag, setupTime)
+	member.WaitStdout(f.t, tag+" hears: hello", setupTime)
+	for _, example := range []*process.Process{client, moderator, member} {
+		if code := example.Wait(f.t, setupTime); code != 0 {
+			f.t.Fatalf("an example ends with exit code %d:\n%s", code, example.Text(process.Stderr))
+		}
+	}
 }
 
 // expectNewClients has a new client at each node call a server at each node. The library's own retries must suffice.

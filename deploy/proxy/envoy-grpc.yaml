@@ -1,5 +1,5 @@
 # Envoy ends the TLS of the nodes, and speaks gRPC over TLS to the replicas.
-# This can lose nodes: read "Proxies that terminate TLS" in docs/variations.md.
+# This can lose nodes before 3.6.1: read "Proxies that terminate TLS" in docs/variations.md.
 static_resources:
   listeners:
     - name: nodes

@@ -14,7 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
-// guideSocket is where docs/join.md tells applications to connect.
+// guideSocket is where docs/upgrade.md tells applications to connect.
 const guideSocket = "unix:///run/slim-cp-node/node.sock"
 
 // Two sites and their hub have joined with --low-latency. Their messages return without an operator after each

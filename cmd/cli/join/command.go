@@ -104,7 +104,7 @@ func NewCommand(newContext func(*cobra.Command) (context.Context, context.Cancel
 	flags.StringVar(&j.linkCAFile, "link-ca-file", "", "`file` with the CA of the sites that use --cert-file (default: that of the invitation)")
 	flags.BoolVar(&j.MTLSOnly, "mtls-only", false, "trust no CA on links, only the keys of neighbours; the site then cannot dial one that uses --cert-file")
 	flags.BoolVar(&j.LowLatency, "low-latency", false,
-		"let the sidecar dial the links, and give applications a Unix socket; calls get faster, but a sidecar that hangs cuts the site off")
+		"for nodes before 3.5: let the sidecar dial the links, and give applications a Unix socket; a sidecar that hangs then cuts the site off")
 	flags.BoolVar(&j.noSidecar, "no-sidecar", false, "let the node connect to the control plane by itself")
 	flags.StringVar(&j.Sidecar, "sidecar-listen", defaultSidecar, "loopback `IP:PORT` at which the sidecar serves the node")
 	flags.BoolVar(&j.Kubernetes, "kubernetes", false, "write Secrets and values for the chart slim-site instead, and a kustomization for upstream's chart")
@@ -274,8 +274,8 @@ func (j *groupJoin) writeSiteFiles() error {
 	if j.Kubernetes || j.noSidecar {
 		return nil
 	}
-	// Create the certificates of node and sidecar in advance. The node exits at startup if they are
-	// missing, and it may start before the sidecar.
+	// Create the certificates of node and sidecar in advance. The node may start before the sidecar,
+	// and one before 3.6.1 exits if they are missing.
 	listen := netip.MustParseAddrPort(j.Sidecar).Addr().AsSlice()
 	if j.Service == nil {
 		return process.PrepareCertificates(filepath.Join(j.Dir, site.SidecarDir), listen)

@@ -35,7 +35,7 @@ config:
 
 tls:
   # A Secret with tls.crt and tls.key for all southbound listeners. Set it in production:
-  # without TLS, a replica that is killed can lose nodes.
+  # without TLS, tokens can be read, and a replica that is killed can lose nodes before 3.6.1.
   southboundSecret: ""
   # A Secret with tls.crt, tls.key and ca.crt for the port between replicas. The certificate
   # is for servers and clients, and names *.slim-control-replicas.NAMESPACE.svc.
@@ -114,7 +114,8 @@ ingressNorth:
   tls: []   # [{secretName: NAME, hosts: [NAME]}]
   basicAuth: {enabled: false, existingBasicAuthSecret: "", realm: ""}
 
-# An ingress that ends TLS can lose nodes. Prefer a Service of type LoadBalancer.
+# An ingress that ends TLS hides client certificates, and can lose nodes before 3.6.1.
+# Prefer a Service of type LoadBalancer.
 ingressSouth:
   enabled: false
   # The name or number of a port of service.south. Default: the first.

@@ -41,8 +41,8 @@ func (n nodeSVIDs) Prove(group, node, token string) (string, error) {
 }
 
 // spireProblem returns why the SPIRE tokens of nodes cannot be validated, or "" if they can or need not
-// be. Nodes must not be accepted while there is a problem, since a node without a sidecar never tries
-// again after a refusal.
+// be. Nodes must not be accepted while there is a problem, since a node before 3.6.1 that has no
+// sidecar never tries again after a refusal.
 func (s *Server) spireProblem() string {
 	if s.store.View().Fleet().GetRegistrationAuth() != fsm.SPIREAuth {
 		return ""

@@ -19,6 +19,8 @@ const (
 	maxLockoutBytes = 2048
 	// lockoutRetention is how long a lockout is shown if its node never registers.
 	lockoutRetention = 24 * time.Hour
+	// LockoutRenewal is the age at which a replica proposes a lockout again, if its node still tries.
+	LockoutRenewal = 10 * time.Minute
 )
 
 // Lockouts lists the nodes whose registration was refused or delayed, oldest first (protocol A10). It
@@ -62,15 +64,43 @@ func (list Lockouts) Admitted(nodeID, address string) Lockouts {
 	return list.Without(list.Of(nodeID, ""), list.Of("", address))
 }
 
-// WithLockout returns a copy of the list with a lockout added. If the list is full, it drops the oldest
-// lockout of an unknown node, so that made-up ids cannot hide the fleet's own nodes.
-func (t *tables) WithLockout(list Lockouts, added *slimcppb.Lockout) Lockouts {
-	list = append(list.Without(list.Of(added.GetNodeId(), added.GetAddress())), added)
-	if len(list) <= maxLockouts {
-		return list
+// IsFull reports whether a lockout of a further node would displace one.
+func (list Lockouts) IsFull() bool { return len(list) >= maxLockouts }
+
+// DisplacedLockout returns the lockout that a list loses if one is added for a further node, or nil. A
+// full list loses the oldest lockout of an unknown node, which may be the added one, so that made-up ids
+// cannot hide the fleet's own nodes.
+func (t *tables) DisplacedLockout(list Lockouts, added *slimcppb.Lockout) *slimcppb.Lockout {
+	if !list.IsFull() || list.Of(added.GetNodeId(), added.GetAddress()) != nil {
+		return nil
 	}
-	unknown := slices.IndexFunc(list, func(lockout *slimcppb.Lockout) bool { return !t.nodes.has(&Node{ID: lockout.GetNodeId()}) })
-	return list.Without(list[max(unknown, 0)])
+	isUnknown := func(lockout *slimcppb.Lockout) bool { return !t.nodes.has(&Node{ID: lockout.GetNodeId()}) }
+	if oldest := slices.IndexFunc(list, isUnknown); oldest >= 0 {
+		return list[oldest]
+	}
+	if isUnknown(added) {
+		return added
+	}
+	return list[0]
+}
+
+// WithLockout returns a copy of the list with a lockout added, in place of its node's former one or of
+// the one that it displaces.
+func (t *tables) WithLockout(list Lockouts, added *slimcppb.Lockout) Lockouts {
+	return append(slices.Clip(list), added).Without(list.Of(added.GetNodeId(), added.GetAddress()), t.DisplacedLockout(list, added))
+}
+
+// RecordsRetries reports whether the active schema lets a lockout say that its node retries.
+func (t *tables) RecordsRetries() bool { return t.meta.ActiveSchema >= retriesSchema }
+
+// IsLockoutCurrent reports whether a lockout is so recent that its node may still be trying. It is false for nil.
+func IsLockoutCurrent(lockout *slimcppb.Lockout, now time.Time) bool {
+	return lockout != nil && now.Sub(timeFromProto(lockout.GetUnixNanos())) < 2*LockoutRenewal
+}
+
+// IsRetrying reports whether the node of a lockout tries again by itself, and is not known to have stopped.
+func IsRetrying(lockout *slimcppb.Lockout, now time.Time) bool {
+	return lockout.GetRetries() && IsLockoutCurrent(lockout, now)
 }
 
 func (a *applier) recordLockouts(command *slimcppb.NoteLockouts) Result {
@@ -81,6 +111,7 @@ func (a *applier) recordLockouts(command *slimcppb.NoteLockouts) Result {
 	for _, lockout := range command.GetLockouts() {
 		lockout = proto.CloneOf(lockout)
 		lockout.UnixNanos = timeToProto(a.now())
+		lockout.Retries = lockout.GetRetries() && a.RecordsRetries()
 		if !a.registeredSinceLockout(lockout) && proto.Size(lockout) <= maxLockoutBytes {
 			a.lockouts = a.WithLockout(a.lockouts, lockout)
 		}

@@ -17,6 +17,9 @@ func (t *tables) HasOldSchema() bool {
 // fleet configuration replaces that of a command, and a redeemed invitation closes its group's others.
 const endedSecretSchema = 13
 
+// retriesSchema is the first schema in which a lockout says whether its node retries.
+const retriesSchema = 13
+
 // lineageSchema is the first schema in which the state has a lineage.
 const lineageSchema = 12
 

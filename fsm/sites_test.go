@@ -217,6 +217,16 @@ func TestLockoutsAreBoundedAndUnauthenticatedOnesAreDroppedFirst(t *testing.T) {
 	}
 }
 
+func TestLockoutSaysFromSchema13OnThatItsNodeRetries(t *testing.T) {
+	for schema, want := range map[uint32]bool{retriesSchema - 1: false, retriesSchema: true} {
+		h, _ := twoSites(t, schema)
+		h.must(lockoutsCommand(&slimcppb.Lockout{NodeId: "c/1", Retries: true}))
+		lockout := h.view().Lockouts(h.clock).Of("c/1", "")
+		equal(t, "retries", IsRetrying(lockout, h.clock), want)
+		equal(t, "retries without a renewal", IsRetrying(lockout, h.clock.Add(2*LockoutRenewal)), false)
+	}
+}
+
 func TestLockoutEndsWhenItsNodeRegisters(t *testing.T) {
 	h, _ := twoSites(t, SchemaVersion)
 	ofNode := &slimcppb.Lockout{NodeId: "c/1", Index: h.view().Index()}

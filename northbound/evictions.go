@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -144,7 +145,7 @@ func (s *Service) Allow(ctx context.Context, request *slimcppb.AllowRequest) (*s
 			text := strings.Join(append([]string{fmt.Sprintf("%s %s has no eviction of its own", m.auditKeyValues...)}, groupEvictedWarning(view, group)...), "; ")
 			return errorUnlessRetriedRequest(ctx, view, errorWithText(errNotFound, "%s", text))
 		}
-		response.Notes = []string{"restart the nodes that have no sidecar: they do not try again"}
+		response.Notes = returnNotes(view, group, node, s.now())
 		if _, has := view.Secret(group); !has && requireSharedSecrets(view) == nil {
 			response.Notes = append(response.Notes, fmt.Sprintf("group %s has no secret, so its nodes are still refused", group))
 		} else if node == "" && requireSharedSecrets(view) == nil {
@@ -157,6 +158,20 @@ func (s *Service) Allow(ctx context.Context, request *slimcppb.AllowRequest) (*s
 		return nil
 	}
 	return response, s.mutateAdmission(ctx, m)
+}
+
+// returnNotes says which nodes return by themselves when the eviction of a node or a group ends. It names
+// those that are still trying, since somebody may have left one running that is not meant to return.
+func returnNotes(view *fsm.View, group, local string, now time.Time) []string {
+	var trying []string
+	for _, lockout := range view.Lockouts(now) {
+		isAllowed := lockout.GetGroup() == group && (local == "" || lockout.GetNodeId() == fsm.NodeID(group, local))
+		if isAllowed && fsm.IsRetrying(lockout, now) {
+			trying = append(trying, fmt.Sprintf("node %s from %s is still trying to register", lockout.GetNodeId(), lockout.GetAddress()))
+		}
+	}
+	return append(truncateLines(trying, maxWarningsPerKind),
+		"nodes that still run return by themselves; restart the nodes that have no sidecar and are older than SLIM 3.6.1")
 }
 
 // groupEvictedWarning returns a warning that a group is evicted, or nil if it is not.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -37,6 +38,15 @@ type rig struct {
 	streams  chan *end
 	frozen   atomic.Bool // The nodes write nothing any more.
 	traffic  atomic.Pointer[slimcppb.TrafficReport]
+	log      lastLine
+}
+
+// lastLine keeps the last line of a log.
+type lastLine struct{ atomic.Pointer[string] }
+
+func (l *lastLine) Write(line []byte) (int, error) {
+	l.Store(new(string(line)))
+	return len(line), nil
 }
 
 // end is the test's end of a stream.
@@ -95,7 +105,7 @@ func withLinks(t *testing.T, trust *links.Trust, play func(*testing.T, *rig)) {
 		go func() { _ = server.Serve(southbound) }()
 		t.Cleanup(server.Stop)
 		r.Sidecar = sidecar.New(sidecar.Options{
-			Logger:    hclog.NewNullLogger(),
+			Logger:    hclog.New(&hclog.LoggerOptions{Output: &r.log}),
 			LinkTrust: trust,
 			HasSecret: func(_ context.Context, fingerprint string) bool { return fingerprint == "second" },
 			Traffic:   r.traffic.Load,
@@ -247,6 +257,21 @@ func TestEachEvictionOrRevocationTakesTheLinksAway(t *testing.T) {
 			replica.send(note.NewAckMessage(cause))
 			if m := node.next(); !m.GetConfigCommand().GetReconcile() {
 				t.Fatalf("the node is sent %v", m)
+			}
+		}
+	})
+}
+
+func TestSidecarLogsWhyItIsRefused(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.connect(&controllerpb.RegisterNodeRequest{})
+		for _, reason := range []string{"domain authentication failed", ""} {
+			replica, _ := r.accept()
+			refusal := answer(false)
+			refusal.GetRegisterNodeResponse().Reason = reason
+			replica.send(refusal)
+			if line := *r.log.Load(); !strings.Contains(line, "the cluster refused the registration: "+reason) {
+				t.Errorf("after the reason %q the log has %q", reason, line)
 			}
 		}
 	})

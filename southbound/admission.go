@@ -39,9 +39,9 @@ func (st *stream) admit(view *fsm.View, arrived arrival) verdict {
 	if arrived.isReplicaFull {
 		return retry(errRetryAfterLimit)
 	}
-	if reason := st.authenticate(view); reason != nil {
-		// A refusal is final, and the node's secret may just have been added. So only a linearizable
-		// view can refuse it (protocol A6).
+	if reason := st.authenticateFirst(view); reason != nil {
+		// A refusal is final for a node before SLIM 3.6.1, and its secret may just have been added. So
+		// only a linearizable view can refuse it (protocol A6).
 		switch isDecided, reason := st.reauthenticate(reason); {
 		case !isDecided:
 			return quarantine(reason, st.awaitAuthentication)
@@ -71,7 +71,7 @@ func (st *stream) reauthenticate(former error) (isDecided bool, reason error) {
 	if !ok {
 		return false, former
 	}
-	reason = st.authenticate(view)
+	reason = st.authenticateFirst(view)
 	return !errors.Is(reason, ErrAuthUnavailable), reason
 }
 

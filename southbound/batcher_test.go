@@ -15,7 +15,6 @@ func TestManyRegistrationsShareLogEntries(t *testing.T) {
 		sent := map[string]time.Time{}
 		for i := range nodes {
 			n := r.open(true)
-			n.ack()
 			sent[fmt.Sprint("a/n", i)] = time.Now()
 			n.send(registerMessage(request("a", fmt.Sprint("n", i))))
 			bubble.Pass(interval)

@@ -114,11 +114,15 @@ func (st *stream) authenticate(view *fsm.View) error {
 	if r.parseErr != nil {
 		return r.parseErr
 	}
-	if view.Evicted(r.credentials.Group, r.credentials.Node) { // Refuse an evicted node here, so that its sidecar's retries cause no writes to the Raft log.
-		return fmt.Errorf("node %s %w", r.nodeID, fsm.ErrEvicted)
-	}
 	proof, err := st.service.authenticator.Authenticate(view, r.credentials)
-	if err != nil {
+	// An evicted node is refused here, so that its retries cause no writes to the Raft log. Its
+	// credentials decide whether it may learn of the eviction.
+	switch isEvicted := view.Evicted(r.credentials.Group, r.credentials.Node); {
+	case isEvicted && err == nil:
+		return fmt.Errorf("node %s %w", r.nodeID, fsm.ErrEvicted)
+	case isEvicted && !errors.Is(err, ErrAuthUnavailable):
+		return fmt.Errorf("node %s %w, and its %w", r.nodeID, fsm.ErrEvicted, errDenied)
+	case err != nil:
 		return fmt.Errorf("%w: %w", errDenied, err)
 	}
 	r.command.Credential = describeCredential(r.credentials.Token, proof)
@@ -127,6 +131,18 @@ func (st *stream) authenticate(view *fsm.View) error {
 		r.command.TokenExpiresUnixNanos = proof.Expires.UnixNano()
 		secret, _ := view.Secret(r.credentials.Group)
 		r.command.SecretIndex = secret.Index
+	}
+	return nil
+}
+
+// authenticateFirst is authenticate for a stream that has had no session. It also refuses a token that
+// was used before: Apply would do that too, but only after each retry has been written to the Raft log.
+func (st *stream) authenticateFirst(view *fsm.View) error {
+	if err := st.authenticate(view); err != nil {
+		return err
+	}
+	if r := st.registration; view.TokenUsed(string(r.command.GetTokenHash()), fsm.SessionName{}, r.credentials.ReceivedAt) {
+		return fsm.ErrReplayed
 	}
 	return nil
 }

@@ -57,7 +57,6 @@ func (r *rig) ask(asked *controllerpb.RegisterNodeRequest) (*node, bool) {
 	r.t.Helper()
 	n := r.open(true)
 	n.id = asked.GetNodeId()
-	n.ack()
 	n.send(registerMessage(asked))
 	return n, n.next().GetRegisterNodeResponse().GetSuccess()
 }

@@ -124,8 +124,8 @@ func TestLimitOfRegistrationsSlowsOneHost(t *testing.T) {
 		if r.from(2).join("b", "1"); time.Since(began) > 0 {
 			t.Errorf("others waited %v", time.Since(began))
 		}
-		if slowed.ack(); time.Since(began) != time.Second {
-			t.Errorf("the fifth node waited %v", time.Since(began))
+		if _, err := slowed.stream.Header(); err != nil || time.Since(began) != time.Second {
+			t.Errorf("the fifth node waited %v for its headers: %v", time.Since(began), err)
 		}
 	})
 }

@@ -76,7 +76,7 @@ func TestRefusalsCostFewWrites(t *testing.T) {
 			r.ask(proven("a", "n", "wrong"))
 			bubble.Pass(3 * time.Second)
 		}
-		if written() != 1 {
+		if written() != 2 { // The second record says that the node retries.
 			t.Errorf("one node's refusals were written %d times", written())
 		}
 		for i := range 500 {

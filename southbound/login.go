@@ -14,7 +14,7 @@ import (
 )
 
 // ErrAuthUnavailable is wrapped by errors about credentials that cannot be validated yet. The node
-// waits, since it would not come back after a refusal.
+// waits, since one before SLIM 3.6.1 would not come back after a refusal.
 var ErrAuthUnavailable = errors.New("credentials cannot be verified yet")
 
 // ErrLoginExpired is wrapped by a Login's error about an expired token.
@@ -76,14 +76,12 @@ func (st *stream) awaitLogin(login Login) (verified bool, err error) {
 				return false, context.Cause(st.ctx)
 			}
 			err = fmt.Errorf("%w%.0w", err, errLogin)
-			// The log entry names the address, so that a flood from other addresses does not suppress it.
-			st.log.Warn("node refused: it does not come back before it is restarted", "address", st.host(), "reason", err)
-			st.countRefusal(err)
+			st.reportRefusal("registration refused", err)
 			return false, err
 		}
 		if !waited && ctx.Err() == nil {
-			st.log.Warn("node kept waiting until its login is accepted", "address", st.host(), "reason", err)
-			st.reportLockout(true, "login", "its login is not accepted yet: "+err.Error())
+			cause := lockoutCause{isDelay: true, code: "login", reason: "its login is not accepted yet: " + err.Error()}
+			st.reportLockout(cause, "node kept waiting until its login is accepted", "reason", err)
 		}
 		if !sleep.For(ctx, loginRetryInterval) {
 			return false, context.Cause(st.ctx) // The cause is nil if only a drain has begun.

@@ -69,7 +69,7 @@ func (s *Service) Collectors() []prometheus.Collector {
 		metrics.Counter(subsystem, "ignored_messages_total", "Messages of nodes of a kind that is not served.", nil, c.ignoredMessages.Load),
 	}
 	for i, reason := range refusalReasons {
-		list = append(list, metrics.Counter(subsystem, "refusals_total", "Registrations that were refused for good.",
+		list = append(list, metrics.Counter(subsystem, "refusals_total", "Registrations that were refused, each retry included.",
 			metrics.Labels{"reason": reason.name}, c.refusals[i].Load))
 	}
 	for i, kind := range malformedKinds {

@@ -12,15 +12,36 @@ const maxRejected = 1000
 
 // recordRefusal logs and counts a refusal, and returns the error that ends the node's stream.
 func (st *stream) recordRefusal(reason error) error {
-	st.log.Warn("registration refused", "reason", reason)
-	st.countRefusal(reason)
-	st.notifyIfEvicted()
-	for _, denied := range []error{errDenied, fsm.ErrEvicted, fsm.ErrNoSecret, fsm.ErrReplayed} {
-		if errors.Is(reason, denied) {
-			return fmt.Errorf("%w: %w", errDenied, reason)
-		}
+	st.reportRefusal("registration refused", reason)
+	st.notifyIfEvicted(reason)
+	if isAuthFailure(reason) || errors.Is(reason, fsm.ErrEvicted) {
+		return fmt.Errorf("%w: %w", errDenied, reason)
 	}
 	return fmt.Errorf("%w: %w", errBadRegistration, reason)
+}
+
+// isAuthFailure reports whether a refused client has failed to prove its group.
+func isAuthFailure(reason error) bool {
+	return errors.Is(reason, errDenied) || errors.Is(reason, fsm.ErrNoSecret) || errors.Is(reason, fsm.ErrReplayed)
+}
+
+// reasonForNode returns the text that tells a node why it is refused. For a client that has not proved
+// its group, the text depends only on what the client has sent, and on whether nodes authenticate
+// (protocol A6). The texts for the cases that upstream's control plane has are upstream's.
+func (st *stream) reasonForNode(reason error) string {
+	switch r := st.registration; {
+	case errors.Is(reason, errFirstMessage):
+		return "expected RegisterNodeRequest as the first message"
+	case r.parseErr != nil:
+		return r.parseErr.Error()
+	case isAuthFailure(reason) && r.credentials.Group == "":
+		return "domain_name is required"
+	case isAuthFailure(reason):
+		return "domain authentication failed"
+	case errors.Is(reason, fsm.ErrEvicted):
+		return "the node or its domain is evicted"
+	}
+	return "registration failed, retry later"
 }
 
 // wasRejectedByLeader reports whether a leader refused the node after it was answered. Its next registration is

@@ -399,7 +399,6 @@ func (r *rig) register(request *controllerpb.RegisterNodeRequest) (*node, *contr
 	r.t.Helper()
 	n := r.open(true)
 	n.id = request.GetNodeId()
-	n.ack()
 	id := n.send(registerMessage(request))
 	n.registered(id)
 	return n, n.next()

@@ -55,9 +55,9 @@ func abandon() verdict { return verdict{action: actionAbandon} }
 // carryOut acts on a verdict until the stream is to end, and returns why it ends. It is the only function
 // that answers a registration.
 //
-// A node that has no successful answer within 10 s, or at the end of its stream, never comes back
-// (protocol A1, A5). So a node that waits or retries is answered as if it were registered, and its
-// messages are discarded.
+// A node before SLIM 3.6.1 that has no successful answer within 10 s, or at the end of its stream, never
+// comes back (protocol A1, A5). So a node that waits or retries is answered as if it were registered, and
+// its messages are discarded.
 func (st *stream) carryOut(v verdict) error {
 	switch v.action {
 	case actionServe:
@@ -69,7 +69,7 @@ func (st *stream) carryOut(v verdict) error {
 		err := st.recordRefusal(v.reason)
 		if !st.isAnswered() {
 			st.service.forgetRejected(st.registration.nodeID)
-			st.outbox.offer(registerResponse(st.registration.requestID, false))
+			st.outbox.offer(registerResponse(st.registration.requestID, st.reasonForNode(v.reason)))
 		}
 		st.flush()
 		return err
@@ -97,8 +97,7 @@ func (st *stream) carryOut(v verdict) error {
 // enterQuarantine reports a node whose registration cannot be decided yet, and counts it as quarantined
 // until leave is called.
 func (st *stream) enterQuarantine(reason error) (leave func()) {
-	st.log.Warn("a registration cannot be decided yet, the node waits in quarantine", "reason", reason)
-	st.reportLockout(true, "undecided", "its registration cannot be decided yet: "+reason.Error())
+	st.reportUndecided(reason)
 	st.service.quarantine.enter()
 	return st.service.quarantine.leave
 }
@@ -126,7 +125,7 @@ func (st *stream) answerAndDiscard() {
 	st.mu.Lock()
 	st.phase.advance(phaseDiscarding)
 	st.mu.Unlock()
-	st.outbox.offer(registerResponse(st.registration.requestID, true))
+	st.outbox.offer(registerResponse(st.registration.requestID, ""))
 	st.setAnswered()
 }
 

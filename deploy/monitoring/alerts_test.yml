@@ -391,7 +391,7 @@ tests:
           - exp_labels: {severity: warning, job: slim-cp, reason: bad_token}
             exp_annotations:
               summary: Nodes were refused.
-              description: "The reason is bad_token. Fix the cause. A sidecar then tries again by itself, but a node without one needs a restart."
+              description: "The reason is bad_token. Fix the cause, or stop the node. Sidecars and nodes of SLIM 3.6.1 or later try again by themselves, and the alert lasts while they are refused. An older node without a sidecar needs a restart."
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-node-is-refused
       - {alertname: SlimCPNodesRefused, eval_time: 25m}
 

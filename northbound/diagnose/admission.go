@@ -10,23 +10,32 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// clockRemedy is the remedy for a registration token that has expired or is not yet valid. The finding
-// about a refused registration has no impact: an unauthenticated client must not be able to set off an
-// operator's pager.
-
-const clockRemedy = "check the token's age and the clocks of node and replica, then restart the node unless it has a sidecar"
-
-// refusalRemedies maps the code of a refused registration (slimcppb.Lockout) to its remedy. It has only
-// the refusals that other credentials would not cure.
-var refusalRemedies = map[string]string{ //nolint:gosec // These are no credentials.
-	"evicted":        "stop the node; to let it in again, end its eviction and restart it unless it has a sidecar",
-	"no_secret":      `if the site is yours, set its secret with "slim-cp group add", then restart the node unless it has a sidecar`,
-	"expired_token":  clockRemedy,
-	"future_token":   clockRemedy,
-	"replayed_token": "find out who has that address, since the token may have been stolen",
+// refusalRemedy returns the remedy for a refused registration. It is empty if that of the reason fits.
+// A replica is not told a node's version, but sees whether the node retries.
+func refusalRemedy(code string, isRetrying bool) string {
+	then := ", then restart the node if it has no sidecar and is older than SLIM 3.6.1"
+	if isRetrying {
+		then = "; the node tries again by itself"
+	}
+	switch {
+	case code == "evicted" && isRetrying:
+		return "stop the node: it keeps trying, and returns as soon as its eviction ends"
+	case code == "evicted":
+		return "stop the node; to let it in again, end its eviction" + then
+	case code == "no_secret":
+		return `if the site is yours, set its secret with "slim-cp group add"` + then
+	case code == "expired_token", code == "future_token":
+		return "check the token's age and the clocks of node and replica" + then
+	case code == "replayed_token":
+		return "find out who has that address, since the token may have been stolen"
+	case isRetrying:
+		return "correct its credentials" + then + ", but without a sidecar it reads a changed file only when it starts"
+	}
+	return ""
 }
 
 // refusedRegistrationFinding returns the finding that a node's registration was refused or delayed, and why.
+// It has no impact: an unauthenticated client must not be able to set off an operator's pager.
 func (c *checker) refusedRegistrationFinding(lockout *slimcppb.Lockout) *Finding {
 	who, subject := "a node", Subject{}
 	if id := lockout.GetNodeId(); id != "" {
@@ -39,7 +48,7 @@ func (c *checker) refusedRegistrationFinding(lockout *slimcppb.Lockout) *Finding
 	f := newFinding(reason, subject, "%s from %s was %s by %s at %s: %s", who, lockout.GetAddress(), what,
 		fsm.ReplicaName(lockout.GetReplicaId()), c.formatTime(time.Unix(0, lockout.GetUnixNanos())), lockout.GetReason())
 	if !lockout.GetHeldBack() {
-		f.Remedy = refusalRemedies[lockout.GetCode()]
+		f.Remedy = refusalRemedy(lockout.GetCode(), fsm.IsRetrying(lockout, c.now))
 	}
 	return f.withGroups(lockout.GetGroup())
 }

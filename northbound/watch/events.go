@@ -199,15 +199,29 @@ func lockoutEvent(lockout *slimcppb.Lockout) *slimcppb.Event {
 	return event
 }
 
+// lockoutEvents returns an event for each node that is newly refused or delayed. Nodes that retry for
+// ever, even under changing ids, must not push other events out of the history. So a renewed lockout is
+// no event, nor is that of an unknown node that displaces another (protocol A10).
+func lockoutEvents(before, after *fsm.View) (events []*slimcppb.Event) {
+	former := before.Lockouts(before.Clock())
+	for _, lockout := range after.Lockouts(after.Clock()).Without(former...) {
+		_, isKnown := after.Node(lockout.GetNodeId())
+		replaced := former.Of(lockout.GetNodeId(), lockout.GetAddress())
+		isFirst := replaced == nil && (isKnown || !former.IsFull())
+		if isFirst || replaced != nil && replaced.GetHeldBack() != lockout.GetHeldBack() {
+			events = append(events, lockoutEvent(lockout))
+		}
+	}
+	return events
+}
+
 // clusterEvents returns the elections, the lockouts and the operators' changes between two views.
 func clusterEvents(before, after *fsm.View) (events []*slimcppb.Event) {
 	if term := after.LeaderTerm(); term != before.LeaderTerm() {
 		leader := fsm.ReplicaName(after.LeaderReplica())
 		events = append(events, clusterEvent("leader", "ELECTED", fmt.Sprintf("%s leads in term %d", leader, term)))
 	}
-	for _, lockout := range after.Lockouts(after.Clock()).Without(before.Lockouts(before.Clock())...) {
-		events = append(events, lockoutEvent(lockout))
-	}
+	events = append(events, lockoutEvents(before, after)...)
 	// The event names the actions and the groups of invitations, but no caller or other subject: the
 	// role reader may watch, but may not list the audit history.
 	var actions []string

@@ -153,7 +153,9 @@ func (h *History) addBatch(parts []*batchPart, view *fsm.View) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, p := range parts {
-		h.parts, h.totalBytes = append(h.parts, p), h.totalBytes+p.bytes
+		if len(p.changedEvents)+len(p.unchangedEvents) > 0 { // Log entries without events must not push events out.
+			h.parts, h.totalBytes = append(h.parts, p), h.totalBytes+p.bytes
+		}
 	}
 	for len(h.parts) > 0 && (h.totalBytes > maxHistoryBytes || parts == nil) {
 		h.oldestIndex, h.totalBytes = h.parts[0].upToIndex, h.totalBytes-h.parts[0].bytes

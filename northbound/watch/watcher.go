@@ -68,6 +68,7 @@ func (w *Watcher) nextPart() (*batchPart, <-chan struct{}, error) {
 			return p, nil, nil
 		}
 	}
+	w.index = h.newestIndex // The batches after the last part had no events.
 	return nil, h.batchAdded, nil
 }
 

@@ -53,7 +53,7 @@ nodes of their group. Prints "fleet started" when all nodes are registered.`,
 	set.StringVar(&flags.controlSocket, "control", "", "unix socket for slim-node ctl")
 	set.StringVar(&flags.bridgeDir, "bridge", "", "folder through which the nodes link with those of other slim-node processes; give each its own --group-prefix")
 	set.StringVar(&flags.topology, "topology", "mesh", `what the matrix allows: "mesh" or "star:HUB" (all groups reach each other), or "segments:HUB" (each group and HUB only)`)
-	set.StringVar(&flags.reconnectMode, "reconnect", "real", `"real": give up where a real node does; "forever": try again`)
+	set.StringVar(&flags.reconnectMode, "reconnect", "real", `"real": give up as nodes before SLIM 3.6.1 do; "forever": try again as later ones do`)
 	set.StringVar(&flags.logLevel, "log-level", "warn", "trace, debug, info, warn or error")
 	return command
 }
@@ -117,16 +117,20 @@ func (f fleetFlags) options(ctx context.Context) (simulator.FleetOptions, error)
 	if err != nil {
 		return simulator.FleetOptions{}, err
 	}
+	var retries simulator.Retries
+	if f.reconnectMode == "forever" {
+		retries = simulator.ShortRetries
+	}
 	return simulator.FleetOptions{
 		Groups:        f.groups,
 		NodesPerGroup: f.nodesPerGroup,
 		Names:         f.namesPerGroup,
 		GroupPrefix:   f.groupPrefix,
 		Node: simulator.NodeOptions{
-			Servers:          servers,
-			TLS:              security,
-			ReconnectForever: f.reconnectMode == "forever",
-			Logger:           hclog.New(&hclog.LoggerOptions{Name: "slim-node", Level: level, Output: os.Stderr}),
+			Servers: servers,
+			TLS:     security,
+			Retries: retries,
+			Logger:  hclog.New(&hclog.LoggerOptions{Name: "slim-node", Level: level, Output: os.Stderr}),
 		},
 	}, nil
 }

@@ -9,11 +9,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
-// registrationTimeout bounds the wait for a RegisterNodeResponse.
+// registrationTimeout bounds the wait for a RegisterNodeResponse, in a node that does not retry.
 const registrationTimeout = 10 * time.Second
 
 // controlClient connects a node's controller to one control plane. It runs one stream at a time, and
@@ -33,6 +32,8 @@ type controlClient struct {
 	phase     Phase
 	gaveUpErr error
 	stream    *controlStream // nil: no stream
+	// takesNotices is true while the stream may carry claims, announcements and withdrawals.
+	takesNotices bool
 }
 
 func newControlClient(c *controller, server Server) *controlClient {
@@ -52,31 +53,39 @@ func newControlClient(c *controller, server Server) *controlClient {
 func (ch *controlClient) run() {
 	defer close(ch.done)
 	defer ch.closeStream()
-	for first := true; ch.controller.ctx.Err() == nil; first = false {
+	if ch.controller.retries() {
+		ch.runRetrying()
+		return
+	}
+	for first := true; ; first = false { // Such a node reconnects at once, without any backoff.
 		err := ch.runStream(first)
-		switch {
-		case ch.controller.ctx.Err() != nil, ch.controller.stopping.Load(), ch.controller.isDeregistering(): // a leaving node does not reconnect
-			return
-		case err == nil:
-			continue // real nodes reconnect at once, without any back-off
-		case !ch.controller.node.options.ReconnectForever || errors.Is(err, ErrPanicked):
-			ch.setPhase(Lost, err)
-			ch.controller.node.logger.Warn("gave up on the control plane", "error", err)
-			if errors.Is(err, ErrStart) {
-				close(ch.failedStart)
-			}
-			ch.idleAfterGivingUp(errors.Is(err, ErrPanicked))
+		if ch.isEnding() {
 			return
 		}
-		ch.closeStream()
-		if pause, _ := (Backoff{}).delayBefore(2); !sleep.For(ch.controller.ctx, pause) {
+		if err != nil {
+			ch.giveUp(err)
 			return
 		}
 	}
 }
 
-// runStream runs one stream from the dial to its end. It returns nil if the stream ended after the
-// registration, and otherwise the error on which a real node gives up.
+// isEnding reports whether the node's process ends or deregisters. The node then does not reconnect.
+func (ch *controlClient) isEnding() bool {
+	return ch.controller.ctx.Err() != nil || ch.controller.stopping.Load() || ch.controller.isDeregistering()
+}
+
+// giveUp ends all attempts to reach this control plane, and blocks until the node's process ends.
+func (ch *controlClient) giveUp(err error) {
+	ch.setPhase(Lost, err)
+	ch.controller.node.logger.Warn("gave up on the control plane", "error", err)
+	if errors.Is(err, ErrStart) {
+		close(ch.failedStart)
+	}
+	ch.idleAfterGivingUp(errors.Is(err, ErrPanicked))
+}
+
+// runStream runs one stream of a node that does not retry, from the dial to its end. It returns nil if the
+// stream ended after the registration, and otherwise the error on which the node gives up.
 func (ch *controlClient) runStream(first bool) error {
 	ch.setPhase(Connecting, nil)
 	ch.controller.dropOutgoingLinks()
@@ -90,14 +99,22 @@ func (ch *controlClient) runStream(first bool) error {
 	}
 	ch.connectedOnce.Do(func() { close(ch.connected) })
 	ch.setPhase(Joining, nil)
-	response, err := ch.register(s)
+	response, err := ch.register(s, registrationTimeout)
 	if err != nil {
 		return err
 	}
+	return ch.runSession(s, response)
+}
+
+// runSession serves a stream on which the node has registered, until that stream ends.
+func (ch *controlClient) runSession(s *controlStream, response *controllerpb.RegisterNodeResponse) error {
 	ch.controller.node.logger.Debug("registered")
 	ch.setPhase(Registered, nil)
 	if err := ch.controller.applyRegistrationState(s, response); err != nil {
 		return err
+	}
+	if ch.controller.retries() {
+		ch.releaseNotices(s)
 	}
 	ch.controller.announceAllNames(s)
 	if err := ch.serve(s); err != nil {
@@ -107,11 +124,11 @@ func (ch *controlClient) runStream(first bool) error {
 	return nil
 }
 
-// register sends the registration and the queued notices (claims, announcements and withdrawals), and
-// waits for the response. Any other message that arrives first is skipped, without an acknowledgement.
-func (ch *controlClient) register(s *controlStream) (*controllerpb.RegisterNodeResponse, error) {
+// register sends the registration, and waits for the response. Any other message that arrives first is
+// skipped, without an acknowledgement.
+func (ch *controlClient) register(s *controlStream, within time.Duration) (*controllerpb.RegisterNodeResponse, error) {
 	ch.useStream(s, ch.controller.registrationRequest())
-	timeout := time.NewTimer(registrationTimeout)
+	timeout := time.NewTimer(within)
 	defer timeout.Stop()
 	for {
 		select {

@@ -34,6 +34,7 @@ type controller struct {
 	phaseChanged       chan struct{} // closed and replaced whenever a client's phase changes
 	deregistering      bool
 	queuedNotices      []*controllerpb.ControlMessage
+	isDrainScheduled   bool // A timer will offer queuedNotices to the streams again.
 	trackedRoutes      map[nameKey][]trackedRoute
 	lastSubscriptionID uint64 // the last subscription id assigned
 }
@@ -70,8 +71,8 @@ func newController(n *Node, datapath Datapath) *controller {
 	return c
 }
 
-// run runs the client of every control plane until the process ends. A node connects to its control
-// planes one after another, so an unreachable control plane blocks the later ones.
+// run runs the client of every control plane until the process ends. A node that does not retry
+// connects to its control planes one after another, so an unreachable one blocks the later ones.
 func (c *controller) run() {
 	defer close(c.done)
 	var running sync.WaitGroup

@@ -189,24 +189,6 @@ func TestNodeComesBack(t *testing.T) {
 	})
 }
 
-func TestReconnectForeverPolicy(t *testing.T) {
-	inBubble(t, func(cp *stub, network *Network) {
-		t := cp.t
-		cp.set(func(cp *stub) { cp.refuse = status.Error(codes.Unavailable, "no") })
-		node := cp.start(network, NodeOptions{ID: "node-1", Group: "a", ReconnectForever: true})
-		bubble.Pass(time.Minute)
-		if node.GaveUp() != nil {
-			t.Fatal(node.GaveUp())
-		}
-		cp.set(func(cp *stub) { cp.refuse = nil })
-		bubble.Pass(2 * time.Second)
-		cp.latest().accept()
-		if node.Phase() != Registered {
-			t.Errorf("phase is %s", node.Phase())
-		}
-	})
-}
-
 func TestDelayedHeadersParkTheNode(t *testing.T) {
 	inBubble(t, func(cp *stub, network *Network) {
 		t := cp.t

@@ -13,6 +13,8 @@
 // link that falls silent, a certificate that nobody trusts, a cut between siblings. A node that is told
 // to dial a refusing endpoint, with no limit on retries, is blocked until the endpoint answers.
 //
+// A node behaves as those before SLIM 3.6.1 do, unless its options have Retries.
+//
 // TestSimulator in test/interop compares these nodes with real ones. test/README.md lists the known differences.
 //
 // Read these files first:

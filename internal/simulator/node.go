@@ -100,9 +100,8 @@ type NodeOptions struct {
 	DialOptions []grpc.DialOption
 	// DialTimeout bounds one attempt to reach one address, TLS included; 0: 3 s.
 	DialTimeout time.Duration
-	// ReconnectForever makes the node retry its control plane after errors on which a real node gives
-	// up for good.
-	ReconnectForever bool
+	// Retries, unless it is zero, makes the node one of SLIM 3.6.1 or later.
+	Retries Retries
 
 	Logger hclog.Logger // nil: silent
 }
@@ -340,8 +339,8 @@ func (n *Node) Connections() []Connection { return n.datapath.Connections() }
 // Table returns the node's forwarding table.
 func (n *Node) Table() []TableEntry { return n.datapath.Table() }
 
-// CloseStream cuts the node's control streams, as a broken network does. A
-// registered node reconnects at once.
+// CloseStream cuts the node's control streams, as a broken network does. A registered node
+// reconnects, after the wait of its Retries.
 func (n *Node) CloseStream() {
 	if c := n.process.Load(); c != nil {
 		c.cutStreams()

@@ -2,6 +2,7 @@ package simulator
 
 import (
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -51,7 +52,7 @@ func (c *controller) ConnectionLost(names []*dataplanepb.Name) {
 	for i := 0; i < len(names) && len(c.trackedRoutes) > 0; i++ {
 		c.untrackName(names[i])
 	}
-	if !slices.ContainsFunc(c.clients, func(ch *controlClient) bool { return ch.stream != nil }) {
+	if !c.hasNoticeStream() {
 		names = names[max(0, len(names)-maxQueuedNotices):] // the queue would drop the earlier names anyway
 	}
 	c.mu.Unlock()
@@ -61,25 +62,71 @@ func (c *controller) ConnectionLost(names []*dataplanepb.Name) {
 }
 
 // sendNotice sends a notice (a claim, an announcement or a withdrawal) to every control plane, without
-// blocking. A notice that no stream accepts is queued until the next registration. A full queue drops
-// its oldest notice.
+// blocking. A notice that no stream accepts is queued, and a full queue drops its oldest notice. A node
+// that retries keeps its notices in order. In any other, the queue waits for the next registration.
 func (c *controller) sendNotice(command *controllerpb.ConfigurationCommand) {
 	message := commandMessage(command)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	taken := false
-	for _, ch := range c.clients {
-		if ch.stream != nil && ch.stream.trySend(message) {
-			taken = true
-		}
-	}
-	if taken {
+	if !c.retries() && c.offerNotice(message) {
 		return
 	}
 	if len(c.queuedNotices) == maxQueuedNotices {
 		c.queuedNotices = c.queuedNotices[1:]
 	}
 	c.queuedNotices = append(c.queuedNotices, message)
+	if c.retries() {
+		c.drainNotices()
+	}
+}
+
+// offerNotice reports whether some stream has taken a notice. c.mu is held.
+func (c *controller) offerNotice(message *controllerpb.ControlMessage) (taken bool) {
+	for _, ch := range c.clients {
+		if ch.takesNotices && ch.stream.trySend(message) {
+			taken = true
+		}
+	}
+	return taken
+}
+
+// hasNoticeStream reports whether a stream could carry notices. c.mu is held.
+func (c *controller) hasNoticeStream() bool {
+	return slices.ContainsFunc(c.clients, func(ch *controlClient) bool { return ch.takesNotices })
+}
+
+// drainNotices sends queued notices until the streams are full, and the rest later. c.mu is held.
+func (c *controller) drainNotices() {
+	for len(c.queuedNotices) > 0 && c.offerNotice(c.queuedNotices[0]) {
+		c.queuedNotices = c.queuedNotices[1:]
+	}
+	if len(c.queuedNotices) == 0 || !c.hasNoticeStream() || c.isDrainScheduled {
+		return
+	}
+	c.isDrainScheduled = true
+	time.AfterFunc(noticeRetryInterval, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.isDrainScheduled = false
+		c.drainNotices()
+	})
+}
+
+// releaseNotices sends the notices that a node which retries has queued until its registration
+// succeeded, and lets the stream carry further ones.
+func (ch *controlClient) releaseNotices(s *controlStream) {
+	c := ch.controller
+	c.mu.Lock()
+	queued := c.queuedNotices
+	c.queuedNotices = nil
+	c.mu.Unlock()
+	for _, message := range queued {
+		s.send(message)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	ch.takesNotices = true
+	c.drainNotices()
 }
 
 func (c *controller) clearQueuedNotices() {

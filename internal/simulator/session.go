@@ -49,14 +49,19 @@ type recvResult struct {
 	err     error
 }
 
-// connect opens a stream and waits for its response headers, as real nodes do before they send
-// anything. It retries the network connection, including TLS, without limit, and returns any later
-// error.
+// connect opens a stream for a node that does not retry its registration. It retries the network
+// connection, including TLS, without limit, and returns any later error.
 func (ch *controlClient) connect() (*controlStream, error) {
 	conn, err := ch.dial()
 	if err != nil {
 		return nil, err
 	}
+	return ch.openStream(conn)
+}
+
+// openStream opens a stream on a network connection. A node that does not retry waits for the response
+// headers before it sends anything.
+func (ch *controlClient) openStream(conn net.Conn) (*controlStream, error) {
 	ctx, cancel := context.WithCancel(ch.controller.ctx)
 	s := &controlStream{
 		ctx:      ctx,
@@ -65,7 +70,11 @@ func (ch *controlClient) connect() (*controlStream, error) {
 		incoming: make(chan recvResult),
 		outbox:   make(chan *controllerpb.ControlMessage, outboxSize),
 	}
-	if err := s.open(ch.controller.node.options.DialOptions); err != nil {
+	err := s.open(ch.controller.node.options.DialOptions)
+	if err == nil && !ch.controller.retries() {
+		err = s.awaitHeaders()
+	}
+	if err != nil {
 		s.close()
 		return nil, err
 	}
@@ -97,9 +106,11 @@ func (s *controlStream) open(options []grpc.DialOption) error {
 		return err
 	}
 	s.client = client
-	if s.stream, err = controllerpb.NewControllerServiceClient(client).OpenControlChannel(s.ctx); err != nil {
-		return err
-	}
+	s.stream, err = controllerpb.NewControllerServiceClient(client).OpenControlChannel(s.ctx)
+	return err
+}
+
+func (s *controlStream) awaitHeaders() error {
 	if header, err := s.stream.Header(); err != nil {
 		return err
 	} else if header == nil {
@@ -110,21 +121,28 @@ func (s *controlStream) open(options []grpc.DialOption) error {
 	return nil
 }
 
-// dial connects to the first of the server's addresses that answers. It retries without limit.
+// dial repeats dialOnce without limit.
 func (ch *controlClient) dial() (net.Conn, error) {
 	for retry := uint64(1); ; retry++ {
-		for _, address := range ch.server {
-			conn, err := ch.dialAddress(address)
-			if err == nil {
-				return conn, nil
-			}
-			ch.controller.node.logger.Trace("control plane not reached", "address", address, "error", err)
+		if conn, err := ch.dialOnce(); err == nil {
+			return conn, nil
 		}
 		pause, _ := (Backoff{}).delayBefore(retry)
 		if !sleep.For(ch.controller.ctx, pause) {
 			return nil, ch.controller.ctx.Err()
 		}
 	}
+}
+
+// dialOnce connects to the first of the server's addresses that answers.
+func (ch *controlClient) dialOnce() (conn net.Conn, err error) {
+	for _, address := range ch.server {
+		if conn, err = ch.dialAddress(address); err == nil {
+			break
+		}
+		ch.controller.node.logger.Trace("control plane not reached", "address", address, "error", err)
+	}
+	return conn, err
 }
 
 func (ch *controlClient) dialAddress(address string) (net.Conn, error) {
@@ -157,13 +175,15 @@ func (ch *controlClient) dialAddress(address string) (net.Conn, error) {
 	return secured, nil
 }
 
-// useStream makes s the stream on which the node sends its claims, announcements and withdrawals. It
-// sends the registration first, and then those that were queued.
+// useStream makes s the client's stream, and sends the registration on it. A node that does not retry
+// sends its queued notices right behind that, without waiting for the response.
 func (ch *controlClient) useStream(s *controlStream, registration *controllerpb.ControlMessage) {
 	ch.controller.mu.Lock()
-	first := append([]*controllerpb.ControlMessage{registration}, ch.controller.queuedNotices...)
-	ch.controller.queuedNotices = nil
-	ch.stream = s
+	first := []*controllerpb.ControlMessage{registration}
+	ch.stream, ch.takesNotices = s, !ch.controller.retries()
+	if ch.takesNotices {
+		first, ch.controller.queuedNotices = append(first, ch.controller.queuedNotices...), nil
+	}
 	ch.controller.mu.Unlock()
 	s.tasks.Go(func() { s.transmit(first) })
 }
@@ -172,7 +192,7 @@ func (ch *controlClient) useStream(s *controlStream, registration *controllerpb.
 func (ch *controlClient) closeStream() {
 	ch.controller.mu.Lock()
 	s := ch.stream
-	ch.stream = nil
+	ch.stream, ch.takesNotices = nil, false
 	ch.controller.mu.Unlock()
 	if s != nil {
 		s.close()

@@ -182,7 +182,7 @@ func wantSecrets(t *testing.T, r *process.Replica, secrets []groupSecret) {
 	for i, secret := range secrets {
 		id := fmt.Sprint("n", i)
 		node, err := simulator.NewNetwork(simulator.NetworkOptions{}).NewNode(simulator.NodeOptions{
-			ID: id, Group: secret.group, Endpoint: id + ".internal:46357", Servers: []simulator.Server{{r.Southbound}}, ReconnectForever: true,
+			ID: id, Group: secret.group, Endpoint: id + ".internal:46357", Servers: []simulator.Server{{r.Southbound}}, Retries: simulator.ShortRetries,
 			Credentials: func() string {
 				token := fmt.Sprintf("%s/%s_AbCdEf12:%d:%s:", secret.group, id, time.Now().Unix(), rand.Text())
 				mac := hmac.New(sha256.New, []byte(secret.value))

@@ -39,7 +39,7 @@ func build(t *testing.T) process.Binaries {
 func startFleet(t *testing.T, r *process.Replica, options simulator.FleetOptions) *simulator.Fleet {
 	t.Helper()
 	r.WaitStdout(t, process.StartedLine, time.Minute)
-	options.Node = simulator.NodeOptions{Servers: []simulator.Server{{r.Southbound}}, ReconnectForever: true}
+	options.Node = simulator.NodeOptions{Servers: []simulator.Server{{r.Southbound}}, Retries: simulator.ShortRetries}
 	fleet, err := simulator.NewFleet(options)
 	if err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"crypto/x509"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"net/netip"
 	"os"
@@ -29,8 +30,16 @@ const (
 	setupTime = time.Minute
 	// leaderAge is when a leader no longer grants nodes the time to find it.
 	leaderAge = 20 * time.Second
-	python    = "../interop/venv/bin/python"
+	// installedPython has the bindings that "make venv" installs.
+	installedPython = "../interop/venv/bin/python"
 )
+
+// python runs the nodes and the applications.
+var python = installedPython
+
+func init() {
+	flag.StringVar(&python, "drills.python", python, "absolute path of a Python with other slim-bindings, for nodes and applications")
+}
 
 // sharedAddress is the external endpoint of all nodes of a group behind one address.
 var sharedAddress = netip.MustParseAddr("10.77.255.1")
@@ -49,6 +58,8 @@ type lab struct {
 	slice    *endpointSlice   // of the last group of pods, if any
 	ready    time.Time        // the fault comes no earlier
 	origin   process.Binaries // an earlier version that forms the cluster, if any
+	// installedNodes are the nodes that keep the installed bindings in spite of -drills.python.
+	installedNodes []string
 }
 
 // machine is a host with a replica or a node.
@@ -143,7 +154,7 @@ func (l *lab) addNodes() {
 		}
 		n.args = []string{"unshare", "-m", "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, l.write(name+".hosts", hosts)}
 		l.addSidecar(n)
-		n.args = append(n.args, python, "../interop/slim_node.py")
+		n.args = append(n.args, l.pythonOf(n), "../interop/slim_node.py")
 	}
 	l.ca.IssueWith(l.t, "node", func(c *x509.Certificate) {
 		c.IPAddresses = append(c.IPAddresses, sharedAddress.AsSlice())
@@ -164,6 +175,14 @@ func (l *lab) addNodes() {
 	for _, n := range l.nodes {
 		n.args = append(n.args, l.write(n.name+".yaml", l.nodeConfig(n)))
 	}
+}
+
+// pythonOf returns the Python that runs a node.
+func (l *lab) pythonOf(n *machine) string {
+	if slices.Contains(l.installedNodes, n.name) {
+		return installedPython
+	}
+	return python
 }
 
 // startNodes is the only way in which a node starts. It returns when all serve. A node exits if its

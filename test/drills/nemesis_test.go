@@ -115,8 +115,8 @@ func runSeed(t *testing.T, kind scenario, seed uint64) {
 		n.keep("steps.txt", story+"\n")
 		t.Log("\n" + story)
 		if t.Failed() {
-			t.Logf("The logs are in %s. To repeat it: make nemesis ARGS='-test.run ^%s$$ -nemesis.seed %d -nemesis.before=%s'",
-				n.kept(), path.Dir(t.Name()), seed, *earlier)
+			t.Logf("The logs are in %s. To repeat it: make nemesis ARGS='-test.run ^%s$$ -nemesis.seed %d -nemesis.before=%s -drills.python=%s'",
+				n.kept(), path.Dir(t.Name()), seed, *earlier, python)
 		}
 	})
 	if seed%3 == 0 {
@@ -125,6 +125,7 @@ func runSeed(t *testing.T, kind scenario, seed uint64) {
 	if seed%3 == 2 {
 		n.transport, n.sidecars = mutual, strings.Join(n.groups, "")
 	}
+	n.drawReleases(seed)
 	n.setUp()
 	n.calmRound()
 	for range stepsPerSeed {
@@ -164,12 +165,29 @@ func (n *nemesis) drawFleet() variant {
 	return v
 }
 
+// drawReleases leaves some nodes of every second seed on the installed bindings, if -drills.python names
+// others. Its generator is its own, so that a seed has the same steps with either.
+func (n *nemesis) drawReleases(seed uint64) {
+	if python == installedPython || seed%2 == 0 {
+		return
+	}
+	random := rand.New(rand.NewPCG(seed, 3))
+	for word := range strings.FieldsSeq(n.fleet) {
+		if name, _, _ := strings.Cut(word, "@"); random.IntN(2) == 0 {
+			n.installedNodes = append(n.installedNodes, name)
+		}
+	}
+}
+
 func (n *nemesis) setUp() {
 	starting <- struct{}{}
 	defer func() { <-starting }()
 	n.began = time.Now()
 	n.note("nodes %s; %s links; only dials: %q; sidecars: %q; pods: %q, with a keepalive: %v; sweeps every %v",
 		strings.TrimSpace(n.fleet), n.transport, n.diallers, n.sidecars, n.pods, n.podsPing, cmp.Or(n.sweep, time.Minute))
+	if len(n.installedNodes) > 0 {
+		n.note("these nodes have the installed bindings: %v", n.installedNodes)
+	}
 	n.startReplicas()
 	if n.origin != "" {
 		n.note("the replicas are of an earlier version, each until it restarts")

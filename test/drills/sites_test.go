@@ -147,7 +147,7 @@ func startSiteLab(t *testing.T, topology string) *lab {
 func (l *lab) installNode() {
 	here, err := os.Getwd()
 	must.Succeed(l.t, err)
-	script := fmt.Sprintf("#!/bin/sh\nexec '%s/%s' '%[1]s/../interop/slim_node.py' \"$2\"\n", here, python)
+	script := fmt.Sprintf("#!/bin/sh\nexec '%s' '%s/../interop/slim_node.py' \"$2\"\n", must.Value(filepath.Abs(python)), here)
 	if *upstreamNode != "" {
 		script = fmt.Sprintf("#!/bin/sh\nexec %q \"$@\"\n", *upstreamNode)
 	}

@@ -111,7 +111,7 @@ func startKillFleet(t *testing.T, replicas []*process.Replica) *killFleet {
 	var err error
 	f.Fleet, err = simulator.NewFleet(simulator.FleetOptions{
 		Groups: *killGroups, NodesPerGroup: *killNodes, Names: *killNames,
-		Node: simulator.NodeOptions{Servers: []simulator.Server{server}, ReconnectForever: true},
+		Node: simulator.NodeOptions{Servers: []simulator.Server{server}, Retries: simulator.ShortRetries},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -27,6 +27,8 @@ const (
 // those that follow, over TLS.
 var followers = flag.Bool("followers", false, "run the nodes on the followers of a cluster of three")
 
+var otherPython = flag.String("python", "", "absolute path of a Python with other slim-bindings, which then stand for release 3")
+
 // releases are those of the nodes and applications, in turn.
 var releases = flag.String("releases", "2", "releases of SLIM that nodes and applications have, in turn: 2, 3 or both (2,3)")
 

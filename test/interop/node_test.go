@@ -18,6 +18,13 @@ import (
 // started at once on two cores need 1.6 s.
 const nodeStart = 20 * time.Second
 
+const (
+	// shortBackoff is that of deploy/node/node.yaml.
+	shortBackoff = "{type: exponential, base: 2, factor: 50, max_delay: 2s, jitter: false}"
+	// noBackoff leaves the line out, so that a node has its default.
+	noBackoff = "none"
+)
+
 // nodeSpec says what a real node is configured with.
 type nodeSpec struct {
 	group, id    string
@@ -34,7 +41,7 @@ type nodeSpec struct {
 	login        bool       // its data plane asks for a password
 	unsigned     bool       // its data plane takes messages without a MAC
 	release      int        // of SLIM: 2 or 3
-	backoff      string     // between its attempts to reach the control plane; empty: the default
+	backoff      string     // of its controller client, in YAML; empty: that of deploy/node/node.yaml
 	// mtls says that it dials with its sidecar's link key. That sidecar passes links from external to behindSidecar.
 	mtls          bool
 	behindSidecar string
@@ -97,8 +104,8 @@ services:
           keepalive: {http2_keepalive: 5s, timeout: 3s, keep_alive_while_idle: true, tcp_keepalive: 10s}
 `, s.controlPlane, s.ca)
 	}
-	if s.backoff != "" {
-		text += fmt.Sprintf("          backoff: {type: fixed_interval, interval: %s}\n", s.backoff)
+	if s.backoff != noBackoff {
+		text += fmt.Sprintf("          backoff: %s\n", cmp.Or(s.backoff, shortBackoff))
 	}
 	if s.mtls {
 		text += fmt.Sprintf(`      outbound_clients:
@@ -121,7 +128,7 @@ func python(release int) string {
 	if release == 2 {
 		return filepath.Join("v2", "venv", "bin", "python")
 	}
-	return filepath.Join("venv", "bin", "python")
+	return cmp.Or(*otherPython, filepath.Join("venv", "bin", "python"))
 }
 
 // node is a running real node.
@@ -130,8 +137,7 @@ type node struct {
 	*process.Process
 }
 
-// startNode returns when the node has opened its control stream, which is
-// before it is registered.
+// startNode returns when the node's servers listen, which is before it is registered.
 func startNode(t testing.TB, spec nodeSpec) *node {
 	t.Helper()
 	n := launchNode(t, spec)

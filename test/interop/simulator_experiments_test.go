@@ -136,6 +136,18 @@ var experiments = []experiment{
 		shows: "c refuses x1>L; c routes x1 over L; not c has M, outgoing, number 2, with b, with settings",
 	},
 	{
+		title: "a node that loses its stream keeps only the links that it has accepted", rules: "D2, D10",
+		steps:        "link b L c; link c M b; set b x1>L y1>M; set c x2>L; reset c",
+		shows:        "c returns after a wait; b routes x1 over L; not b routes y1 over M; c routes x2 over L",
+		showsIfOlder: "c returns at once; b routes x1 over L; not b routes y1 over M; c routes x2 over L",
+	},
+	{
+		title: "what a node does after a refused registration", rules: "A1, A6, A10",
+		steps:        "link b L c; set b x1>L; up c x1; refuse c",
+		shows:        "c tries again after a wait; c announces x1; b routes x1 over L",
+		showsIfOlder: "c gives up; b routes x1 over L",
+	},
+	{
 		title: "refusals", rules: "C2, N6",
 		steps: "link b L c; unlink b M; set b x1>M; full b L x1>M; set b x1>L; del b y1>L x2>L x1p>L",
 		shows: "b refuses y1>L; b refuses x2>L; b refuses x1p>L",

@@ -41,10 +41,11 @@ type machines interface {
 type simulatedMachines struct {
 	t       *testing.T
 	network *simulator.Network
+	retries simulator.Retries
 }
 
-func newSimulatedMachines(t *testing.T, seed uint64) simulatedMachines {
-	return simulatedMachines{t, simulator.NewNetwork(simulator.NetworkOptions{StalePeerRoutes: true, Seed: seed})}
+func newSimulatedMachines(t *testing.T, seed uint64, retries simulator.Retries) simulatedMachines {
+	return simulatedMachines{t, simulator.NewNetwork(simulator.NetworkOptions{StalePeerRoutes: true, Seed: seed}), retries}
 }
 
 func (m simulatedMachines) node(id string) *simulator.Node {
@@ -55,7 +56,7 @@ func (m simulatedMachines) start(spec nodeSpec) {
 	if m.node(spec.id) == nil {
 		node, err := m.network.NewNode(simulator.NodeOptions{
 			ID: spec.id, Group: spec.group, Endpoint: spec.endpoint(), ExternalEndpoint: spec.endpoint(),
-			StaticPeers: true, ConnectionPerApplication: true, Servers: []simulator.Server{{spec.controlPlane}},
+			StaticPeers: true, ConnectionPerApplication: true, Servers: []simulator.Server{{spec.controlPlane}}, Retries: m.retries,
 		})
 		if err != nil {
 			m.t.Fatal(err)
@@ -96,10 +97,12 @@ type nodeProgram struct {
 	title string
 	path  string
 	args  []string
+	// retries are those of a simulated node of the same release.
+	retries simulator.Retries
 }
 
 func bindingsOf(title, python string) nodeProgram {
-	return nodeProgram{title, python, []string{"-u", "slim_node.py"}}
+	return nodeProgram{title: title, path: python, args: []string{"-u", "slim_node.py"}}
 }
 
 type realMachines struct {
@@ -116,6 +119,7 @@ func newRealMachines(t *testing.T, program nodeProgram) *realMachines {
 
 func (m *realMachines) start(spec nodeSpec) {
 	spec.unsigned = true // A bareApp signs nothing.
+	spec.backoff = noBackoff
 	file := filepath.Join(m.t.TempDir(), "node.yaml")
 	if err := os.WriteFile(file, []byte("runtime: {n_cores: 1}\n"+spec.yaml()), 0o600); err != nil {
 		m.t.Fatal(err)
@@ -178,6 +182,7 @@ type bareApp struct {
 	stream       grpc.ClientStream
 	subscription *wire.Subscribe
 	close        func()
+	nodeVersion  string
 }
 
 func connectBareApp(t *testing.T, endpoint string, name *dataplanepb.Name) *bareApp {
@@ -198,7 +203,7 @@ func connectBareApp(t *testing.T, endpoint string, name *dataplanepb.Name) *bare
 		return err
 	})
 	offer := &wire.Negotiation{LinkId: uuid.NewString(), Version: "3.3.0", ConnectionType: edge}
-	app.exchange(&wire.Message{Link: &wire.Link{Negotiation: offer}})
+	app.nodeVersion = app.exchange(&wire.Message{Link: &wire.Link{Negotiation: offer}}).GetLink().GetNegotiation().GetVersion()
 	return app
 }
 
@@ -211,15 +216,17 @@ func (a *bareApp) within(call func() error) {
 	}
 }
 
-// exchange sends a message, and waits for the node's answer.
-func (a *bareApp) exchange(m *wire.Message) {
+// exchange sends a message, and returns the node's answer.
+func (a *bareApp) exchange(m *wire.Message) *wire.Message {
 	a.t.Helper()
+	answer := new(wire.Message)
 	a.within(func() error {
 		if err := a.stream.SendMsg(m); err != nil {
 			return err
 		}
-		return a.stream.RecvMsg(new(wire.Message))
+		return a.stream.RecvMsg(answer)
 	})
+	return answer
 }
 
 // unsubscribe sends the message that package wire lacks. It has the fields of a subscription.

@@ -7,7 +7,9 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"google.golang.org/grpc"
@@ -21,9 +23,11 @@ type scriptedPlane struct {
 	controllerpb.UnimplementedControllerServiceServer
 	t        *testing.T
 	endpoint string
-	opened   chan scriptedStream // gets each stream on which the node has registered
+	opened   chan scriptedStream // gets each stream on which a registration was answered
 	answers  chan *controlMessage
 	current  scriptedStream
+	// refusesNext makes the plane refuse one registration.
+	refusesNext atomic.Bool
 
 	mu      sync.Mutex        // guards the following field
 	notices []*controlMessage // what the node has said without being asked
@@ -81,7 +85,7 @@ func (p *scriptedPlane) handle(ctx context.Context, stream scriptedStream, m *co
 	if m.GetRegisterNodeRequest() == nil {
 		return
 	}
-	answer := &controllerpb.RegisterNodeResponse{OriginalMessageId: m.GetMessageId(), Success: true}
+	answer := &controllerpb.RegisterNodeResponse{OriginalMessageId: m.GetMessageId(), Success: !p.refusesNext.Swap(false)}
 	if stream.Send(&controlMessage{Payload: &controllerpb.ControlMessage_RegisterNodeResponse{RegisterNodeResponse: answer}}) != nil {
 		return
 	}
@@ -97,6 +101,16 @@ func (p *scriptedPlane) awaitRegistration() {
 	ctx, cancel := context.WithTimeout(p.t.Context(), nodeStart)
 	defer cancel()
 	p.current = receive(ctx, p.t, p.opened, "registration")
+}
+
+// registersWithin reports whether the node registers on a new stream in time.
+func (p *scriptedPlane) registersWithin(limit time.Duration) bool {
+	select {
+	case p.current = <-p.opened:
+		return true
+	case <-time.After(limit):
+		return false
+	}
 }
 
 // ask sends a request, and returns the messages of its answer.

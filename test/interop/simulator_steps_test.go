@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -36,9 +37,17 @@ import (
 //	gone a1 x1            its connection ends instead
 //	break L               the link's network connection ends
 //	reconnect a1          the control plane ends the stream
+//	reset a1              the same, and a fact says whether the node waits before it returns
+//	refuse a1             the same, but the next registration is refused
 //	stop a2, start a2     a node runs from the beginning, unless its first such step is a start
 
-const pinSuffix = " (pinned by slim-cp)"
+const (
+	pinSuffix = " (pinned by slim-cp)"
+	// noticeableWait is below the default backoff of 2 s, and far above what a busy machine adds to a reconnect.
+	noticeableWait = 1900 * time.Millisecond
+	// retryWithin is how long a refused node has to register again.
+	retryWithin = 6 * time.Second
+)
 
 var (
 	nodeInStep  = regexp.MustCompile(`\b(a[1-3]|b|c)\b`)
@@ -94,7 +103,7 @@ type side struct {
 	specs    map[string]nodeSpec
 	planes   map[string]*scriptedPlane
 	running  map[string]bool
-	acks     []string       // the facts of the last step's acknowledgement
+	acks     []string       // the facts of the last step's acknowledgement, or of its outcome
 	seen     map[string]int // how many notices of each node the last look has seen
 }
 
@@ -128,6 +137,10 @@ func (s *side) take(step string) {
 	case "reconnect":
 		s.planes[subject].current.end()
 		s.planes[subject].awaitRegistration()
+	case "reset":
+		s.acks = []string{subject + " returns " + s.reset(subject)}
+	case "refuse":
+		s.acks = []string{subject + " " + s.refuse(subject)}
 	case "break":
 		s.machines.cut(subject)
 	case "up":
@@ -143,6 +156,34 @@ func (s *side) take(step string) {
 		answer := s.planes[subject].ask(&controlMessage{Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: command}})
 		s.acks = ackFacts(subject, answer[len(answer)-1].GetConfigCommandAck())
 	}
+}
+
+// reset ends a node's stream, and says when the node registers again.
+func (s *side) reset(id string) string {
+	began := time.Now()
+	s.planes[id].current.end()
+	s.planes[id].awaitRegistration()
+	return describeWait(began)
+}
+
+// refuse ends a node's stream, refuses its next registration, and says what the node does then.
+func (s *side) refuse(id string) string {
+	plane := s.planes[id]
+	plane.refusesNext.Store(true)
+	s.reset(id)
+	began := time.Now()
+	if !plane.registersWithin(retryWithin) {
+		delete(s.running, id) // It answers no request.
+		return "gives up"
+	}
+	return "tries again " + describeWait(began)
+}
+
+func describeWait(began time.Time) string {
+	if time.Since(began) < noticeableWait {
+		return "at once"
+	}
+	return "after a wait"
 }
 
 func (s *side) start(id string) {

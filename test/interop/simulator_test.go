@@ -3,6 +3,7 @@
 package interop_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/simulator"
 )
 
 var (
@@ -40,6 +43,7 @@ func TestSimulator(t *testing.T) {
 		if _, err := exec.LookPath(program.path); err != nil {
 			t.Fatalf("no node can be started: %v", err)
 		}
+		program.retries = retriesOf(t, program)
 		for _, e := range experiments {
 			t.Run(program.title+"/"+e.title, func(t *testing.T) { e.run(t, program) })
 		}
@@ -53,7 +57,7 @@ func TestSimulator(t *testing.T) {
 
 func nodePrograms() (programs []nodeProgram) {
 	if *slimProgram != "" {
-		programs = append(programs, nodeProgram{"slim", *slimProgram, []string{"--config"}})
+		programs = append(programs, nodeProgram{title: "slim", path: *slimProgram, args: []string{"--config"}})
 	}
 	if *slimPython != "" {
 		programs = append(programs, bindingsOf("bindings", *slimPython))
@@ -68,6 +72,25 @@ func nodePrograms() (programs []nodeProgram) {
 	return programs
 }
 
+// retriesOf asks a real node for its release, and returns what makes a simulated node one of that release.
+func retriesOf(t *testing.T, program nodeProgram) simulator.Retries {
+	t.Helper()
+	machines := newRealMachines(t, program)
+	newSide(t, machines, []string{"b"}).take("start b")
+	defer machines.stop("b")
+	app := connectBareApp(t, machines.nodes["b"].endpoint(), simulator.FleetName("b", 1))
+	defer app.close()
+	release := make([]int, 3)
+	if _, err := fmt.Sscanf(app.nodeVersion, "%d.%d.%d", &release[0], &release[1], &release[2]); err != nil {
+		t.Fatalf("the node has the version %q: %v", app.nodeVersion, err)
+	}
+	t.Logf("%s has nodes of SLIM %s", program.title, app.nodeVersion)
+	if slices.Compare(release, []int{3, 6, 1}) < 0 {
+		return simulator.Retries{}
+	}
+	return simulator.DefaultRetries
+}
+
 // experiment is a sequence of steps, and what it is meant to show.
 type experiment struct {
 	title string
@@ -77,6 +100,8 @@ type experiment struct {
 	// shows has facts that hold after the last step or, behind "not", that do not. They keep a row from
 	// agreeing only because its steps miss the point.
 	shows string
+	// showsIfOlder, if it is set, replaces shows for nodes before SLIM 3.6.1.
+	showsIfOlder string
 	// byChance says that real nodes decide at random for each name. They must then do nothing that no seed of
 	// the simulator does, and all that every seed does. The names must not all fare alike.
 	byChance bool
@@ -95,10 +120,13 @@ func (e experiment) run(t *testing.T, program nodeProgram) {
 			t.Logf("these rules of docs/internals/protocol.md rest on the experiment: %s", e.rules)
 		}
 	}()
+	if program.retries == (simulator.Retries{}) {
+		e.shows = cmp.Or(e.showsIfOlder, e.shows)
+	}
 	ids := nodesOf(steps)
-	actual, simulations := newSide(t, newRealMachines(t, program), ids), []*side{newSide(t, newSimulatedMachines(t, 0), ids)}
+	actual, simulations := newSide(t, newRealMachines(t, program), ids), []*side{newSide(t, newSimulatedMachines(t, 0, program.retries), ids)}
 	for seed := uint64(1); e.byChance && seed < chanceSeeds; seed++ {
-		simulations = append(simulations, newSide(t, newSimulatedMachines(t, seed), ids))
+		simulations = append(simulations, newSide(t, newSimulatedMachines(t, seed, program.retries), ids))
 	}
 	var want expectation
 	for _, step := range steps {

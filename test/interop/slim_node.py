@@ -2,10 +2,9 @@
 
     python slim_node.py CONFIG.yaml
 
-Prints "ready pid=N" once the node's servers listen and it has opened a stream to every
-control plane, which is before it is registered. Until then upstream's initialization
-blocks, for ever while a control plane refuses connections. Exit status: 0 after a signal,
-1 if the node did not start.
+Prints "ready pid=N" once the node's servers listen, which is before it is registered. A node
+before SLIM 3.6.1 first opens a stream to every control plane, and waits for ever while one
+refuses connections. Exit status: 0 after a signal, 1 if the node did not start.
 """
 import os
 import signal

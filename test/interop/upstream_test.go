@@ -3,6 +3,7 @@
 package interop_test
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -50,7 +51,7 @@ type contender struct {
 	mayNotRecover bool
 	// mayStall says that a cold start which does not end is repeated, and no failure of the benchmark.
 	mayStall bool
-	// backoff is that of the real nodes, or empty for their default.
+	// backoff is that of the real nodes, in YAML, or empty for their default.
 	backoff string
 }
 
@@ -70,7 +71,7 @@ var (
 	// Nodes that reconnect as soon as those of "group join" do lose less in a restart.
 	upstreamTuned = entrant{"upstream-200ms-backoff", func(b *testing.B) contender {
 		c := upstreamInMemory.start(b)
-		c.backoff = "200ms"
+		c.backoff = "{type: fixed_interval, interval: 200ms}"
 		return c
 	}}
 	singleReplica = entrant{"1-replica", func(b *testing.B) contender { return startReplicas(b, 1) }}
@@ -228,7 +229,7 @@ func (e *exchange) resumes() bool {
 }
 
 func (c contender) startRealNode(b *testing.B, group string) *node {
-	spec := nodeSpec{group: group, id: "node-of-" + group, port: process.FreePort(b), controlPlane: c.southbound[0], release: 3, backoff: c.backoff}
+	spec := nodeSpec{group: group, id: "node-of-" + group, port: process.FreePort(b), controlPlane: c.southbound[0], release: 3, backoff: cmp.Or(c.backoff, noBackoff)}
 	if c.sidecars {
 		spec.controlPlane, spec.sidecarDir = process.Loopback(process.FreePort(b)), b.TempDir()
 		file := writeSettings(b, fmt.Sprintf("controller: {endpoint: %q, tls: {insecure: true}}\n", strings.Join(c.southbound, ",")))

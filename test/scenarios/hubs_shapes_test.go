@@ -107,7 +107,7 @@ func TestModelOfFailovers(t *testing.T) {
 	t.Parallel()
 	for _, seed := range modelSeeds(1) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			withShapes(t, world.Options{Seed: seed}, siteShapes, func(_ *testing.T, f *hubFleet) {
+			withShapes(t, world.Options{Seed: seed, MixedReleases: true}, siteShapes, func(_ *testing.T, f *hubFleet) {
 				random := rand.New(rand.NewPCG(seed, 8))
 				for range 3 {
 					f.maintain(random)

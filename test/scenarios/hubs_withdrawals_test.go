@@ -62,7 +62,7 @@ func TestModelOfCrashes(t *testing.T) {
 	t.Parallel()
 	for _, seed := range modelSeeds(2) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			withHubs(t, world.Options{Seed: seed, Journal: true}, func(_ *testing.T, f *hubFleet) {
+			withHubs(t, world.Options{Seed: seed, MixedReleases: true, Journal: true}, func(_ *testing.T, f *hubFleet) {
 				m := &crashModel{hubFleet: f, random: rand.New(rand.NewPCG(seed, 9)), agents: map[string]bool{}}
 				m.names = 150 + m.random.IntN(200)
 				m.announceMany("y/n", m.names)

@@ -21,7 +21,7 @@ func TestModelOfBroadcasts(t *testing.T) {
 	t.Parallel()
 	for _, seed := range modelSeeds(2) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			withHubs(t, world.Options{Seed: seed}, func(_ *testing.T, f *hubFleet) {
+			withHubs(t, world.Options{Seed: seed, MixedReleases: true}, func(_ *testing.T, f *hubFleet) {
 				m := &broadcastModel{hubFleet: f, random: rand.New(rand.NewPCG(seed, 8)), busy: world.NewChannel("busy", "host")}
 				m.populate()
 				for range 8 {

@@ -41,7 +41,7 @@ func TestModelOfChanges(t *testing.T) {
 	seeds, outcomes := modelSeeds(changeRounds), map[string]int{}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			world.Run(t, world.Options{Seed: seed, Topology: []*slimcppb.Segment{}}, func(t *testing.T, w *world.World) {
+			world.Run(t, world.Options{Seed: seed, MixedReleases: true, Topology: []*slimcppb.Segment{}}, func(t *testing.T, w *world.World) {
 				f := newChangedFleet(t, w, rand.New(rand.NewPCG(seed, 0)))
 				for range changesPerRound {
 					change := f.drawChange()

@@ -20,7 +20,7 @@ func TestModelOfPods(t *testing.T) {
 	t.Parallel()
 	for _, seed := range modelSeeds(2, 4) { // 1 and 2 find a pin that is the first text of a service, and 4 one that outlasts its agent.
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			withHubs(t, world.Options{Seed: seed}, func(_ *testing.T, f *hubFleet) {
+			withHubs(t, world.Options{Seed: seed, MixedReleases: true}, func(_ *testing.T, f *hubFleet) {
 				m := &podModel{hubFleet: f, random: rand.New(rand.NewPCG(seed, 7)), pods: []*simulator.Node{f.Network.Node("x/n")}}
 				f.announceMany("y/n", m.random.IntN(120))
 				agent := newMovingAgent(f, seed)

@@ -172,7 +172,7 @@ func (u *upgrade) startFleet(t *testing.T) {
 		}
 		fleet, err := simulator.NewFleet(simulator.FleetOptions{
 			Network: u.network, Groups: 2, NodesPerGroup: 2, Names: 4, GroupPrefix: prefix,
-			Node: simulator.NodeOptions{Servers: []simulator.Server{server}, Dialer: dial, ReconnectForever: true},
+			Node: simulator.NodeOptions{Servers: []simulator.Server{server}, Dialer: dial, Retries: simulator.ShortRetries},
 		})
 		if err != nil {
 			t.Fatal(err)

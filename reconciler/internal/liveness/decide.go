@@ -12,8 +12,8 @@ import (
 const (
 	// leavingTimeout bounds how long the streams of a leaving node may take to end (protocol D5).
 	leavingTimeout = 5 * time.Second
-	// noLimit stands for a sessions.hold without limit, with which a cut-off node never departs. It is
-	// small enough to be added to a time.
+	// noLimit is the grace of a node that does not depart for now, as with a sessions.hold without
+	// limit. It is small enough to be added to a time.
 	noLimit = time.Duration(math.MaxInt64 / 2)
 )
 
@@ -43,6 +43,9 @@ type evidence struct {
 	// nodeEnded is true if the node's sidecar has reported the node's end, or a replica has seen the
 	// sidecar's stream end.
 	nodeEnded bool
+	// mayBeReconnecting is true for a short while after the stream of a node without a sidecar has
+	// ended, as long as a link that the node has accepted is up and nobody has seen the node end.
+	mayBeReconnecting bool
 
 	// siblingReport is what a sibling's connections show about the node. It and the following fields
 	// are used only for a node with a sidecar.
@@ -65,6 +68,11 @@ type linkReport struct {
 	someWorkingLinkCannotMove bool        // Some link is known to work, and no sibling can take it.
 	movable                   []*fsm.Link // the links that a connected sibling could take
 	down                      []*fsm.Link // the links that are known to be down
+	acceptedAndUp             []*fsm.Link // the links that the node has accepted, and whose source has their connection
+}
+
+func (r linkReport) movableAndDown() []*fsm.Link {
+	return slices.DeleteFunc(slices.Clone(r.movable), func(link *fsm.Link) bool { return !slices.Contains(r.down, link) })
 }
 
 func (r linkReport) allDown() bool { return r.count > 0 && len(r.down) == r.count }
@@ -112,6 +120,10 @@ func decideWithoutSidecar(reason slimcppb.LossReason, g gracePeriods, e evidence
 	replicaUnreachable := reason == slimcppb.LossReason_LOSS_REASON_UNREACHABLE
 	linksWork := e.links.someLinkWorks && len(e.links.down) == 0
 	switch {
+	case e.mayBeReconnecting && reason == slimcppb.LossReason_LOSS_REASON_ENDED:
+		return decision{grace: noLimit, linksToMove: e.links.movableAndDown(), pollSiblings: e.hasSibling}
+	case e.mayBeReconnecting:
+		return decision{grace: noLimit} // Its replica has ended the stream on purpose, so even the links that are down wait.
 	case replicaUnreachable && linksWork && !e.lacksRoutes():
 		return decision{grace: g.replicaUnreachable} // The node's links and routes work, and moving the links would cost messages.
 	case e.links.someWorkingLinkCannotMove, replicaUnreachable && (linksWork || !e.hasSibling):

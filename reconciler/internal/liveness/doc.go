@@ -1,4 +1,4 @@
-// Package liveness decides what becomes of a node without a session (protocol D2, D3 and H3).
+// Package liveness decides what becomes of a node without a session (protocol D2, D3, D10 and H3).
 //
 // Such a node reports nothing about itself. It may be dead, or only cut off from the cluster while its
 // links carry messages. Two sources of evidence tell these apart: the other ends of its links, and its

@@ -25,16 +25,16 @@ type EvidenceSources struct {
 	// WithMirror calls read with a node's mirror, under its driver's lock. It does nothing if the node
 	// has no session.
 	WithMirror func(nodeID string, read func(*mirror.Mirror))
-	// LookUpSibling returns a handle to list a node's connections. The result is false if the node has
+	// LookUpLister returns a handle to list a node's connections. The result is false if the node has
 	// no session.
-	LookUpSibling func(nodeID string) (Sibling, bool)
+	LookUpLister func(nodeID string) (Lister, bool)
 	// IsHarmfulRoute reports whether a route that a node should not have is worth a new link (protocol N6, N13).
 	IsHarmfulRoute func(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, link *fsm.Link, name desired.Name) bool
 }
 
-// Sibling is a node whose connections can be listed.
-type Sibling struct {
-	// ConnectedSince is when this leader first saw the sibling's session.
+// Lister is a sibling or a neighbour whose connections can be listed.
+type Lister struct {
+	// ConnectedSince is when this leader first saw that node's session.
 	ConnectedSince  time.Time
 	ListConnections func(done func([]*controllerpb.ConnectionEntry, error))
 }
@@ -59,6 +59,7 @@ func (t *Tracker) gatherEvidence(view *fsm.View, node *fsm.Node, away absence) e
 		linksWithWrongRoutes: func() map[string]bool { return t.linksWithWrongRoutes(view, node, t.lastKnownRoutes(view, node, away)) },
 	}
 	e.hasSibling = e.links.count > 0 && len(view.LinkCandidates(node.Group)) > 0
+	e.mayBeReconnecting = t.mayBeReconnecting(node, away, e.links)
 	if away.beganBeforeElection { // sessions.hold does not restart with a new leader, so count from the time stamped in the log (protocol D6).
 		e.awayBeforeElection = max(0, away.since.Sub(node.LastSession.At))
 	}
@@ -85,6 +86,9 @@ func (t *Tracker) summarizeLinks(view *fsm.View, node *fsm.Node) (report linkRep
 		report.count++
 		if seen.down {
 			report.down = append(report.down, link)
+		}
+		if seen.up && link.DestNode == node.ID {
+			report.acceptedAndUp = append(report.acceptedAndUp, link)
 		}
 		report.someLinkWorks = report.someLinkWorks || seen.upAndMonitored
 		report.someLinkIsUp = report.someLinkIsUp || seen.up
@@ -130,7 +134,7 @@ func (t *Tracker) pollSibling(view *fsm.View, node *fsm.Node, away absence, link
 	if node.LastSession.Reason != slimcppb.LossReason_LOSS_REASON_ENDED && !linkDown && away.siblingPoll.pollCount == 0 {
 		next = away.since.Add(settle)
 	}
-	sibling, ok := t.Evidence.LookUpSibling(siblings[away.siblingPoll.pollCount%len(siblings)])
+	sibling, ok := t.Evidence.LookUpLister(siblings[away.siblingPoll.pollCount%len(siblings)])
 	if justBack := sibling.ConnectedSince.After(away.since) && time.Since(sibling.ConnectedSince) < settle; !ok || justBack && !linkDown {
 		t.CheckAfter(node.ID, siblingPollInterval)
 		return

@@ -99,7 +99,7 @@ const (
 	Operator
 	// PeerQuery reads which names the node still routes to a sibling (package release).
 	PeerQuery
-	// SiblingCutOff reads whether a sibling without a session is still connected to the node (package liveness).
+	// SiblingCutOff reads whether a sibling or a neighbour without a session is still connected to the node (package liveness).
 	SiblingCutOff
 	// SiblingCheck compares the routes between the nodes of a group (package siblings).
 	SiblingCheck

@@ -3,6 +3,8 @@ package world
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
 	"net"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -31,6 +33,9 @@ func (w *World) AddNode(group, id string, changes ...func(*simulator.NodeOptions
 		machine = &sidecarMachine{dial: options.Dialer}
 		options.Dialer = machine.accept
 	}
+	if w.options.MixedReleases {
+		options.Retries = w.drawRetries(group+"/"+id, machine != nil)
+	}
 	node, err := w.Network.NewNode(options)
 	if err != nil {
 		w.t.Fatal(err)
@@ -40,6 +45,21 @@ func (w *World) AddNode(group, id string, changes ...func(*simulator.NodeOptions
 	}
 	w.nodes = append(w.nodes, node)
 	return node
+}
+
+// drawRetries makes half of the nodes older ones. Of the others, those without a sidecar may lack our
+// backoff. The result depends only on the seed and the node's id.
+func (w *World) drawRetries(nodeID string, hasSidecar bool) simulator.Retries {
+	random := rand.New(rand.NewPCG(w.options.Seed, uint64(crc32.ChecksumIEEE([]byte(nodeID))))) //nolint:gosec // A seed must repeat its run.
+	switch {
+	case random.IntN(2) == 0:
+		return simulator.Retries{}
+	case hasSidecar:
+		return simulator.SidecarRetries
+	case random.IntN(2) == 0:
+		return simulator.ShortRetries
+	}
+	return simulator.DefaultRetries
 }
 
 // dialAs is how a node connects to the control plane.

@@ -50,6 +50,8 @@ type Options struct {
 	Schema uint32
 	// Seed makes the log's decisions the same in every run whose commands come in the same order.
 	Seed uint64
+	// MixedReleases draws from Seed, for each node, whether it is one of SLIM 3.6.1 or older. Otherwise all are older.
+	MixedReleases bool
 	// Log is where the control plane logs to; nil: nowhere.
 	Log io.Writer
 	// Journal keeps the Raft log, the leader's commands to nodes and their answers. It also keeps

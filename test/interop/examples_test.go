@@ -4,10 +4,12 @@ package interop_test
 
 import (
 	"flag"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
@@ -28,7 +30,7 @@ func TestExamples(t *testing.T) {
 	// The reader copies the process id by hand.
 	blocks = append(blocks, page.Block{Language: "bash", Text: "hub_a=$(sed -n 's/^ *hub-a *process //p' fleet.log)\n"})
 	blocks = append(blocks, page.Section(t, "../README.md", "Kill a hub")...)
-	pasteBesideTwoSites(t, "test/interop/venv", blocks)
+	pasteBesideTwoSites(t, filepath.Dir(filepath.Dir(python(3))), blocks)
 }
 
 func TestA2AExample(t *testing.T) {
@@ -36,7 +38,7 @@ func TestA2AExample(t *testing.T) {
 		t.Skip(`"make a2a" installs slima2a and runs this test`)
 	}
 	t.Parallel()
-	pasteBesideTwoSites(t, "test/interop/a2a/venv", page.Section(t, "applications.md", "Call an A2A agent at another site"))
+	pasteBesideTwoSites(t, "a2a/venv", page.Section(t, "applications.md", "Call an A2A agent at another site"))
 }
 
 func TestSDKExample(t *testing.T) {
@@ -49,7 +51,7 @@ func TestSDKExample(t *testing.T) {
 	blocks := page.Section(t, "applications.md", "Use agntcy-app-sdk")
 	blocks[0].Text = strings.Replace(blocks[0].Text, "python3.14 -m venv sdk/venv", installed, 1)
 	blocks[0].Text += "rm -f \"$TMPDIR\"/uv-*.lock\n" // It would count as a file that the fleet has left.
-	pasteBesideTwoSites(t, "test/interop/venv", blocks)
+	pasteBesideTwoSites(t, "venv", blocks)
 }
 
 // pasteBesideTwoSites starts the fleet as the README does, and pastes the blocks while it runs.
@@ -80,7 +82,7 @@ echo processes: /proc/[0-9]*
 	start := page.Section(t, "../README.md", ownAgent)[0].Text
 	start = strings.Replace(strings.TrimSpace(start), "python3 -m venv venv", `ln -s "$VENV" venv`, 1)
 	// Without an index, pip succeeds only if the pages name the versions that are installed.
-	ahead := `export PIP_NO_INDEX=1 PYTHONDONTWRITEBYTECODE=1 VENV="$PWD/` + venv + `"`
+	ahead := `export PIP_NO_INDEX=1 PYTHONDONTWRITEBYTECODE=1 VENV="` + must.Value(filepath.Abs(venv)) + `"`
 	page.Paste(t, ahead, slices.Concat(
 		[]page.Block{
 			{Language: "bash", Text: enter + start + background},

@@ -31,6 +31,7 @@ var (
 		"route list -g site-1", "route list -n site-1/node", "connection list -n hub-a/node", "node show hub-a/node",
 		"events", "audit list", "eviction list", "invitation list", "topology show", "whoami", "log-level",
 		"explain link hub-a site-1", "explain route org/site-2/app-1 site-1", "snapshot save state.snapshot",
+		"group evict hub-a --dry-run", // It compares the paths of all pairs of groups.
 	}
 	changes = [][2]string{
 		{"group add spare " + secretOf("spare") + " --force", "group remove spare"},

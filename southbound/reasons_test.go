@@ -123,7 +123,7 @@ func TestOnlySidecarsAndSilentClientsGetTheInitialAck(t *testing.T) {
 		start = time.Now()
 		silent := r.open(true)
 		silent.ack()
-		if waited := time.Since(start); waited == 0 || waited > 100*time.Millisecond {
+		if waited := time.Since(start); waited == 0 || waited > 50*time.Millisecond {
 			t.Errorf("a silent client got its Ack after %s", waited)
 		}
 		silent.registered(silent.send(registerMessage(request("a", "silent"))))

@@ -16,10 +16,10 @@ import (
 
 const (
 	// answerTimeout bounds the wait for a registration to be committed, after which the node is
-	// answered provisionally. A node that waits for 10 s gives up for good (protocol A5).
+	// answered provisionally. A node before SLIM 3.6.1 gives up for good after 10 s (protocol A5).
 	answerTimeout = 2 * time.Second
 	// decisionTimeout bounds the wait for a leader's decision about a node that it has rejected before.
-	// A node gives up for good after 10 s (protocol A5).
+	// It is below those 10 s.
 	decisionTimeout = 5 * time.Second
 )
 

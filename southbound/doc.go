@@ -9,9 +9,9 @@
 // commands for nodes, package brief shortens their answers, and package listener accepts their
 // connections.
 //
-// A node that loses its stream cuts its own outgoing links, and one that is refused or disconnected
-// while it registers never comes back. So streams are ended only where a rule requires it, and a
-// registration is answered even when no leader is known. docs/internals/protocol.md has the rules.
+// A node that loses its stream cuts its own outgoing links, and one before SLIM 3.6.1 that is refused
+// or disconnected while it registers never comes back. So streams are ended only where a rule requires
+// it, and a registration is answered even when no leader is known. docs/internals/protocol.md has the rules.
 //
 // Read these files first:
 //

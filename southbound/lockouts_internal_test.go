@@ -197,3 +197,21 @@ func TestLockoutFollowsANewReason(t *testing.T) {
 		c.wantAtMost(t, 1, 5, 4, 3)
 	})
 }
+
+// A node before 3.6.1 comes back after each wait, but not after a refusal.
+func TestRefusalDoesNotInheritTheRetriesOfAWait(t *testing.T) {
+	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
+		for range attemptsToShowRetries {
+			c.stream("old", 0).reportUndecided(errUndecided)
+			bubble.PassAndSettle(2 * time.Second)
+		}
+		if lockout := c.lockoutOf("old"); !lockout.GetRetries() {
+			t.Fatalf("the wait is recorded as %v", lockout)
+		}
+		c.stream("old", 0).reportRefusal("registration refused", errDenied)
+		bubble.PassAndSettle(time.Minute)
+		if lockout := c.lockoutOf("old"); lockout.GetHeldBack() || lockout.GetRetries() {
+			t.Errorf("the refusal is recorded as %v", lockout)
+		}
+	})
+}

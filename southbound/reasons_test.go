@@ -67,7 +67,7 @@ func TestStrangerCannotTellWhetherAGroupExists(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.require(map[string]string{"known": secretOfA, "evicted": secretOfA, "has-evicted-node": secretOfA})
 		r.evict("evicted", "")
-		r.evict("has-evicted-node", "n")
+		r.evict("has-evicted-node", "another")
 		for _, headers := range [][]string{nil, {note.Header, note.New}} {
 			var answers []string
 			for _, group := range []string{"unknown", "known", "evicted", "has-evicted-node"} {
@@ -99,6 +99,17 @@ func TestEvictedSidecarIsToldToEndItsLinks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// An operator changes the group's secret after the eviction of a node, whose sidecar may be cut off then.
+func TestEvictedNodeWithAnEndedSecretIsToldToEndItsLinks(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.require(map[string]string{"a": secretOfB})
+		r.evict("a", "1")
+		if r.withSidecar(secretOfA).lastNote((*slimcppb.SidecarNote).GetEvicted) == nil {
+			t.Error("no note says that the node is evicted")
+		}
+	})
 }
 
 func TestOnlySidecarsAndSilentClientsGetTheInitialAck(t *testing.T) {

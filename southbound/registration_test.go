@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -344,21 +345,29 @@ func TestQuarantine(t *testing.T) {
 	})
 }
 
-func TestFullQuarantineDelaysHeaders(t *testing.T) {
-	run(t, func(_ *testing.T, r *rig) {
+// Refused nodes that retry fill the quarantine within seconds of the leader's loss.
+func TestFullQuarantineKeepsNoValidNodeOut(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
 		r.replica.setLeader(false)
-		for range 100 {
-			bad := r.open(true)
-			bad.ack()
-			bad.registered(bad.send(registerMessage(request("a", "*"))))
+		ask := func(id string) *node {
+			n := r.open(true)
+			n.ack()
+			n.registered(n.send(registerMessage(request("a", id))))
+			return n
 		}
-		good := r.open(true)
+		for range 100 {
+			ask("*")
+		}
+		start := time.Now()
+		further := ask("*")
+		if err := <-further.ended; status.Code(err) != codes.Unavailable || time.Since(start) < time.Second {
+			t.Errorf("a further node is told %v after %s, want that it registers again after a pause", err, time.Since(start))
+		}
+		good := ask("good")
 		bubble.Pass(time.Minute)
-		good.silent()
-		r.replica.setLeader(true)
-		good.ack()
-		good.id = "good"
-		good.registered(good.send(registerMessage(request("a", "good"))))
+		if quarantined := r.service.Stats().Quarantined; quarantined != 100 || len(good.ended) > 0 {
+			t.Errorf("%d nodes are in quarantine; the valid node's stream has ended: %t", quarantined, len(good.ended) > 0)
+		}
 	})
 }
 

@@ -10,12 +10,11 @@ const (
 	// confirms the reason (protocol A6).
 	maxQuarantined = 100
 	// maxUnregistered bounds the streams that have got their response headers, but no answer to a
-	// registration yet.
+	// registration yet. Further streams wait for their headers, which does no harm to a node.
 	maxUnregistered = 1000
 )
 
-// streamLimiter bounds the streams that are in one state. While it is full, new streams get no response
-// headers, for which a node waits without harm (protocol A7).
+// streamLimiter bounds the streams that are in one state (protocol A7).
 type streamLimiter struct {
 	limit int
 
@@ -34,8 +33,7 @@ func (r *streamLimiter) size() int {
 	return r.count
 }
 
-// enter counts a stream without blocking, even beyond the limit. Use it for a stream that has got its
-// response headers, since its node then cannot be kept waiting.
+// enter counts a stream without blocking, even beyond the limit.
 func (r *streamLimiter) enter() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -62,18 +60,8 @@ func (r *streamLimiter) leave() {
 	r.freed = make(chan struct{})
 }
 
-// waitUntilNotFull blocks a new stream while the limiter is full. A draining replica lets all streams
-// through: it must answer them before it stops.
-func (r *streamLimiter) waitUntilNotFull(ctx context.Context, draining <-chan struct{}) error {
-	if err := r.waitEnter(ctx, draining, nil); err != nil {
-		return err
-	}
-	r.leave()
-	return nil
-}
-
-// waitEnter counts a stream as soon as there is capacity or the replica drains. It calls full, if not
-// nil, before it waits.
+// waitEnter counts a stream as soon as there is capacity, or the replica drains and so must answer all
+// streams. It calls full before it waits.
 func (r *streamLimiter) waitEnter(ctx context.Context, draining <-chan struct{}, full func()) error {
 	for {
 		freed := r.tryEnter()

@@ -2,9 +2,15 @@ package southbound
 
 import (
 	"context"
+	"time"
 
 	"github.com/slim-cp/slim-cp/internal/network/budget"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
+
+// fullQuarantinePause is how long a node that finds no room in the quarantine waits before it is made to
+// register again. A node before SLIM 3.6.1 does that at once, and must not spin.
+const fullQuarantinePause = time.Second
 
 // verdict is what admission has decided about a registration. It has no effect until it is passed to
 // carryOut. The zero value abandons the stream.
@@ -81,8 +87,12 @@ func (st *stream) carryOut(v verdict) error {
 		st.answerAndDiscard()
 		return st.drain()
 	case actionQuarantine:
-		leave := st.enterQuarantine(v.reason)
-		defer leave()
+		st.reportUndecided(v.reason)
+		if isFull := st.service.quarantine.tryEnter() != nil; isFull {
+			sleep.For(st.ctx, fullQuarantinePause)
+			return st.carryOut(retry(errUndecided))
+		}
+		defer st.service.quarantine.leave()
 		st.answerAndDiscard()
 		return st.carryOut(v.awaitNext())
 	case actionWaitForCapacity:
@@ -92,14 +102,6 @@ func (st *stream) carryOut(v verdict) error {
 		return st.carryOut(st.awaitFleetCapacity(mayWait))
 	}
 	return context.Cause(st.ctx)
-}
-
-// enterQuarantine reports a node whose registration cannot be decided yet, and counts it as quarantined
-// until leave is called.
-func (st *stream) enterQuarantine(reason error) (leave func()) {
-	st.reportUndecided(reason)
-	st.service.quarantine.enter()
-	return st.service.quarantine.leave
 }
 
 // enterCapacityWait reports a node that waits for a limit of the fleet, and gives back the permits that

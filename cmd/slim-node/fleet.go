@@ -53,7 +53,8 @@ nodes of their group. Prints "fleet started" when all nodes are registered.`,
 	set.StringVar(&flags.controlSocket, "control", "", "unix socket for slim-node ctl")
 	set.StringVar(&flags.bridgeDir, "bridge", "", "folder through which the nodes link with those of other slim-node processes; give each its own --group-prefix")
 	set.StringVar(&flags.topology, "topology", "mesh", `what the matrix allows: "mesh" or "star:HUB" (all groups reach each other), or "segments:HUB" (each group and HUB only)`)
-	set.StringVar(&flags.reconnectMode, "reconnect", "real", `"real": give up as nodes before SLIM 3.6.1 do; "forever": try again as later ones do`)
+	set.StringVar(&flags.reconnectMode, "reconnect", "real",
+		`"real": give up as nodes before SLIM 3.6.1 do; "forever": try again as later ones do`)
 	set.StringVar(&flags.logLevel, "log-level", "warn", "trace, debug, info, warn or error")
 	return command
 }

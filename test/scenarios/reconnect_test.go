@@ -105,6 +105,13 @@ func TestAGatewayThatHasDiedIsNotWaitedFor(t *testing.T) {
 			s.Network.Block("c", "b", true)
 			gateway.Kill()
 		},
+		"its sibling shows it a moment later": func(s *sites, gateway *simulator.Node) {
+			s.Network.Block("a", "b", true)
+			s.Network.Block("c", "b", true)
+			gateway.CloseStream()
+			bubble.Pass(200 * time.Millisecond)
+			gateway.Kill()
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withWaitingGateway(t, world.Options{}, func(t *testing.T, s *sites, gateway *simulator.Node) {

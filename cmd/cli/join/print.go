@@ -53,13 +53,13 @@ func (j *groupJoin) chartCommands() (heading string, commands []string) {
 		helm.InstallCommands(namespace, path("secret.yaml"), "slim", chart, path(site.ValuesFile), path(site.OwnValuesFile))
 }
 
-// socketHint says where applications get the low latency, and whose applications can connect there.
+// socketHint names the node's Unix socket, and says whose applications can connect there.
 func (j *groupJoin) socketHint() string {
 	whose := "Your own applications"
 	if j.Service != nil {
 		whose = "Applications on this machine"
 	}
-	return fmt.Sprintf("%s get the low latency at %s.\n", whose, output.Printable(j.SocketEndpoint()))
+	return fmt.Sprintf("%s can also connect at %s.\n", whose, output.Printable(j.SocketEndpoint()))
 }
 
 // serviceHint explains how to run the site under systemd. It returns "" if the site is already set up

@@ -47,9 +47,9 @@ type evidence struct {
 	// ended, as long as a link that the node has accepted is up and nobody has seen the node end.
 	mayBeReconnecting bool
 
-	// siblingReport is what a sibling's connections show about the node. It and the following fields
-	// are used only for a node with a sidecar.
+	// The following fields are used only for a node with a sidecar.
 
+	// siblingReport is what a sibling's connections show about the node.
 	siblingReport siblingReport
 	// linkOutlivedStream is true if a link was still up some seconds after the node's stream had ended.
 	linkOutlivedStream bool

@@ -121,22 +121,26 @@ func (t *Tracker) linkStateAtOtherEnd(link *fsm.Link, nodeID string) (seen remot
 }
 
 // pollSibling reads the connections of one of the node's siblings, round robin.
-func (t *Tracker) pollSibling(view *fsm.View, node *fsm.Node, away absence, linkDown bool) {
+func (t *Tracker) pollSibling(view *fsm.View, node *fsm.Node, away absence, e evidence) {
 	siblings := slices.Collect(view.ConnectedMembers(node.Group))
 	if node.Group == "" || len(siblings) == 0 {
 		t.updateAbsence(node, func(a *absence) { a.siblingPoll = siblingPoll{} })
 		return // Check runs again when the next sibling connects.
 	}
+	linkDown, interval := len(e.links.down) > 0, siblingPollInterval
+	if e.mayBeReconnecting {
+		interval = reconnectPollInterval
+	}
 	// Unless a link is down, delay the poll by the departure grace in two cases, in which a sibling's
 	// answer would mislead. After a replica has lost power, its sidecars need seconds to notice. And
 	// when a site returns, its sidecars reconnect one after the other.
-	settle, next := gracesOf(view).departure, away.siblingPoll.polledAt.Add(siblingPollInterval)
+	settle, next := gracesOf(view).departure, away.siblingPoll.polledAt.Add(interval)
 	if node.LastSession.Reason != slimcppb.LossReason_LOSS_REASON_ENDED && !linkDown && away.siblingPoll.pollCount == 0 {
 		next = away.since.Add(settle)
 	}
 	sibling, ok := t.Evidence.LookUpLister(siblings[away.siblingPoll.pollCount%len(siblings)])
 	if justBack := sibling.ConnectedSince.After(away.since) && time.Since(sibling.ConnectedSince) < settle; !ok || justBack && !linkDown {
-		t.CheckAfter(node.ID, siblingPollInterval)
+		t.CheckAfter(node.ID, interval)
 		return
 	}
 	if !t.isDueElseRequeue(node.ID, next) {

@@ -14,8 +14,8 @@ const (
 	// still work (protocol D10). By default a node waits 2 s before each attempt to reconnect, and the
 	// first attempt may fail.
 	reconnectTime = 5 * time.Second
-	// neighbourPollInterval is the time between two polls of the other ends of those links.
-	neighbourPollInterval = 500 * time.Millisecond
+	// reconnectPollInterval is the time between two polls of its siblings, and of the other ends of those links.
+	reconnectPollInterval = 500 * time.Millisecond
 )
 
 // neighbourPoll has the progress and the result of polling the nodes that have dialled an absent node.
@@ -46,7 +46,7 @@ func (t *Tracker) mayBeReconnecting(node *fsm.Node, away absence, links linkRepo
 func (t *Tracker) pollNeighbour(view *fsm.View, node *fsm.Node, away absence, links []*fsm.Link) {
 	next := away.since.Add(gracesOf(view).failover / 2)
 	if away.neighbourPoll.pollCount > 0 {
-		next = away.neighbourPoll.polledAt.Add(neighbourPollInterval)
+		next = away.neighbourPoll.polledAt.Add(reconnectPollInterval)
 	}
 	if !t.isDueElseRequeue(node.ID, next) {
 		return
@@ -54,7 +54,7 @@ func (t *Tracker) pollNeighbour(view *fsm.View, node *fsm.Node, away absence, li
 	t.updateAbsence(node, func(a *absence) {
 		a.neighbourPoll.polledAt, a.neighbourPoll.pollCount = time.Now(), a.neighbourPoll.pollCount+1
 	})
-	t.CheckAfter(node.ID, neighbourPollInterval)
+	t.CheckAfter(node.ID, reconnectPollInterval)
 	link := links[away.neighbourPoll.pollCount%len(links)]
 	source, ok := t.Evidence.LookUpLister(link.SourceNode)
 	if !ok {

@@ -29,7 +29,7 @@ services:
           tls: {ca_source: {type: file, path: /etc/slim/ca.pem}}
           connect_timeout: 3s
           # After a lost stream, the links that the node has dialled are down for this wait: 100 ms at first, 2 s at most.
-          backoff: {type: exponential, base: 2, factor: 50, max_delay: 2s, jitter: false}
+          backoff: {type: exponential, base: 2, factor: 6, max_delay: 2s, jitter: false}
           keepalive: {http2_keepalive: 2s, timeout: 2s, keep_alive_while_idle: true, tcp_keepalive: 10s}
       outbound_clients:
         - endpoint: ""

@@ -36,7 +36,7 @@ services:
           tls: {ca_source: {type: file, path: /etc/slim/ca.pem}}
           connect_timeout: 3s
           # After a lost stream, the links that the node has dialled are down for this wait: 100 ms at first, 2 s at most.
-          backoff: {type: exponential, base: 2, factor: 50, max_delay: 2s, jitter: false}
+          backoff: {type: exponential, base: 2, factor: 6, max_delay: 2s, jitter: false}
           keepalive: {http2_keepalive: 5s, timeout: 3s, keep_alive_while_idle: true, tcp_keepalive: 10s}
       # The entry without an endpoint holds for every link. A node takes no command while
       # it dials, and by default it dials for ever. slim-cp's enforce_node_connection.backoff

@@ -10,6 +10,8 @@ import (
 const (
 	// stableSession is how long a session must last for the wait after it to be the first one again.
 	stableSession = time.Minute
+	// minRetryDelay is the shortest wait, whatever the backoff says.
+	minRetryDelay = 100 * time.Millisecond
 	// attemptTimeout bounds an attempt of a node that retries, from its dial to the response.
 	attemptTimeout = 30 * time.Second
 	// noticeRetryInterval is how often a node that retries offers its queued notices to a full stream.
@@ -18,7 +20,7 @@ const (
 
 // Retries is the backoff of the controller client in a node of SLIM 3.6.1 or later. Such a node waits
 // after a lost stream and after a failed registration, and never gives up. Each wait in a row is twice
-// the one before.
+// the one before, but none is below minRetryDelay.
 //
 // The zero value stands for an older node. That node reconnects at once after a lost stream, and gives
 // up for good after a failed registration.
@@ -29,7 +31,7 @@ var (
 	// DefaultRetries are those of a node whose file sets no backoff.
 	DefaultRetries = Retries{2 * time.Second, 2 * time.Second}
 	// ShortRetries are those of deploy/node/node.yaml.
-	ShortRetries = Retries{100 * time.Millisecond, 2 * time.Second}
+	ShortRetries = Retries{12 * time.Millisecond, 2 * time.Second}
 	// SidecarRetries are those of deploy/node/with-sidecar.yaml.
 	SidecarRetries = Retries{200 * time.Millisecond, 200 * time.Millisecond}
 )
@@ -37,7 +39,7 @@ var (
 // delay returns the wait that follows a number of earlier waits in a row.
 func (r Retries) delay(earlier int) time.Duration {
 	const mostDoublings = 16 // More could overflow.
-	return min(r.First<<min(earlier, mostDoublings), r.Longest)
+	return max(minRetryDelay, min(r.First<<min(earlier, mostDoublings), r.Longest))
 }
 
 // retries reports whether the node is one of SLIM 3.6.1 or later.

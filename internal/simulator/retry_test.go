@@ -25,7 +25,7 @@ func (cp *stub) waitForStream() (waited time.Duration) {
 
 func TestRetriesDoubleAfterRefusalsAndAfterShortSessions(t *testing.T) {
 	const ms = time.Millisecond
-	want := []time.Duration{100 * ms, 200 * ms, 400 * ms, 800 * ms, 1600 * ms, 2000 * ms, 2000 * ms}
+	want := []time.Duration{100 * ms, 100 * ms, 100 * ms, 100 * ms, 200 * ms, 400 * ms, 800 * ms, 1600 * ms, 2000 * ms, 2000 * ms}
 	inBubble(t, func(cp *stub, network *Network) {
 		cp.start(network, NodeOptions{ID: "node-1", Group: "a", Retries: ShortRetries})
 		var afterRefusals, afterSessions []time.Duration

@@ -20,7 +20,7 @@ const nodeStart = 20 * time.Second
 
 const (
 	// shortBackoff is that of deploy/node/node.yaml.
-	shortBackoff = "{type: exponential, base: 2, factor: 50, max_delay: 2s, jitter: false}"
+	shortBackoff = "{type: exponential, base: 2, factor: 6, max_delay: 2s, jitter: false}"
 	// noBackoff leaves the line out, so that a node has its default.
 	noBackoff = "none"
 )

@@ -48,7 +48,7 @@ services:
           tls: {{trust .Authorities .NodeDir "ca.pem"}}
           connect_timeout: 3s
           # After a lost stream, the links that the node has dialled are down for this wait: 100 ms at first, 2 s at most.
-          backoff: {type: exponential, base: 2, factor: 50, max_delay: 2s, jitter: false}
+          backoff: {type: exponential, base: 2, factor: 6, max_delay: 2s, jitter: false}
           keepalive: {http2_keepalive: 5s, timeout: 3s, keep_alive_while_idle: true, tcp_keepalive: 10s}
 {{- end}}
       # The entry without an endpoint holds for every link. By default a node dials for ever.

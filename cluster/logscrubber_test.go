@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
@@ -148,8 +149,13 @@ func TestASurvivorShowsWhatItHadApplied(t *testing.T) {
 		e.start("c")
 		waitReady(t, b)
 		e.waitApplied(propose(t, b, register(3)).Index)
-		if a, b := e.replicas["a"].View().Snapshot().ContentHash(), b.View().Snapshot().ContentHash(); a != b {
-			t.Error("the states differ")
+		var ofA, ofB *fsm.View // The leader goes on with entries of its own, such as the records of the replicas' boots.
+		eventually(t, "a and b are at one index", func() bool {
+			ofA, ofB = e.replicas["a"].View(), b.View()
+			return ofA.Index() == ofB.Index()
+		})
+		if ofA.Snapshot().ContentHash() != ofB.Snapshot().ContentHash() {
+			t.Errorf("the states differ at index %d", ofA.Index())
 		}
 	})
 }

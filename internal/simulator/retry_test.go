@@ -17,8 +17,7 @@ func (cp *stub) waitForStream() (waited time.Duration) {
 		if waited > time.Minute {
 			cp.t.Fatal("the node opens no further stream")
 		}
-		bubble.Pass(step)
-		cp.latest()
+		bubble.PassAndSettle(step)
 	}
 	return waited
 }
@@ -54,7 +53,7 @@ func TestRetryingNodeStartsWithoutItsControlPlane(t *testing.T) {
 	inBubble(t, func(cp *stub, network *Network) {
 		cp.set(func(cp *stub) { cp.reset = true })
 		node := cp.start(network, NodeOptions{ID: "node-1", Group: "a", Retries: DefaultRetries})
-		bubble.Pass(time.Minute)
+		bubble.PassAndSettle(time.Minute)
 		cp.set(func(cp *stub) { cp.reset = false })
 		cp.waitForStream()
 		if cp.latest().accept(); node.Phase() != Registered {

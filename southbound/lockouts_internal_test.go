@@ -19,6 +19,7 @@ import (
 	"github.com/slim-cp/slim-cp/northbound/watch"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/bubble"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // refusingCluster is three replicas with one state. It counts what their refusals cost. A test hands them
@@ -111,6 +112,7 @@ func (c *refusingCluster) wantAtMost(t *testing.T, events, entries, records, log
 }
 
 func TestThousandNodesThatRetryCostLittle(t *testing.T) {
+	suite.Heavy(t)
 	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
 		const pause = 8 * time.Second
 		for round := range int(time.Hour / pause) {
@@ -139,6 +141,7 @@ func TestThousandNodesThatRetryCostLittle(t *testing.T) {
 }
 
 func TestNodesThatChangeTheirIDsForDaysCostLittle(t *testing.T) {
+	suite.Heavy(t)
 	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
 		const minutes = 3 * 24 * 60
 		start := time.Now()

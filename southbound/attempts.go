@@ -19,8 +19,9 @@ const (
 	// minRetryGap and maxRetryGap bound the time between two attempts of a node that retries by itself.
 	// Closer ones are a node's several streams, and later ones may be an operator's restarts.
 	minRetryGap, maxRetryGap = time.Second, 30 * time.Second
-	// attemptsToShowRetries is how many such attempts show that a node retries.
-	attemptsToShowRetries = 3
+	// attemptsToShowRetries is how many such attempts show that a node retries. An operator who
+	// restarts an older node twice causes three.
+	attemptsToShowRetries = 5
 	// maxAttemptSeries bounds the series that are remembered. Each attempt of a further node counts as its first.
 	maxAttemptSeries = 20_000
 

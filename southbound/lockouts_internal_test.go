@@ -186,6 +186,31 @@ func TestRetryingStrangersHideNoNodeOfTheFleet(t *testing.T) {
 	})
 }
 
+func TestRetryingStrangersHideNoNewSite(t *testing.T) {
+	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
+		secrets := []*slimcppb.GroupSecret{{Group: "a", Secret: []byte("one")}, {Group: "oslo", Secret: []byte("two")}}
+		c.apply(t, &slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{
+			Config: &slimcppb.FleetConfig{RegistrationAuth: fsm.SharedSecret, Secrets: secrets},
+		}}})
+		for i := range 250 {
+			_ = c.stream(fmt.Sprint(i), i).recordRefusal(auth.ErrBadMAC)
+		}
+		bubble.PassAndSettle(time.Minute)
+		for _, node := range []struct {
+			group, name string
+			isListed    bool
+		}{{"oslo", "first", true}, {"oslo", "second", false}, {"unknown", "first", false}} {
+			st := c.stream(node.name, 0)
+			st.registration.nodeID, st.registration.credentials.Group = fsm.NodeID(node.group, node.name), node.group
+			_ = st.recordRefusal(auth.ErrBadMAC)
+			bubble.PassAndSettle(time.Minute)
+			if lockout := c.store.View().Lockouts(time.Now()).Of(st.registration.nodeID, ""); (lockout != nil) != node.isListed {
+				t.Errorf("the lockout of %s is %v", st.registration.nodeID, lockout)
+			}
+		}
+	})
+}
+
 func TestLockoutFollowsANewReason(t *testing.T) {
 	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
 		for _, reason := range []error{auth.ErrNoSecret, auth.ErrBadMAC} {

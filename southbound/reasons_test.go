@@ -164,13 +164,13 @@ func TestLockoutSaysWhetherItsNodeRetries(t *testing.T) {
 		for range 3 {
 			r.ask(proven("a", "three-streams", "wrong"))
 		}
-		for range 4 {
+		for range 6 {
 			r.ask(proven("a", "new", "wrong"))
 			bubble.Pass(2 * time.Second)
 		}
-		for range 4 {
+		for _, pause := range []time.Duration{8, 8, 8, 60, 60, 60} {
 			r.ask(proven("a", "restarted", "wrong"))
-			bubble.Pass(time.Minute)
+			bubble.Pass(pause * time.Second)
 		}
 		for id, want := range map[string]bool{"a/1": true, "a/new": true, "a/three-streams": false, "a/restarted": false} {
 			if lockout := r.lockouts().Of(id, ""); lockout == nil || lockout.GetRetries() != want {

@@ -11,15 +11,20 @@ import (
 )
 
 // refusalRemedy returns the remedy for a refused registration. It is empty if that of the reason fits.
-// A replica is not told a node's version, but sees whether the node retries.
-func refusalRemedy(code string, isRetrying bool) string {
+// A replica is not told a node's version, but sees whether the node retries. It does not see at once
+// when the node stops.
+func (c *checker) refusalRemedy(lockout *slimcppb.Lockout) string {
+	code, isRetrying := lockout.GetCode(), fsm.IsRetrying(lockout, c.now)
 	then := ", then restart the node if it has no sidecar and is older than SLIM 3.6.1"
 	if isRetrying {
-		then = "; the node tries again by itself"
+		then = "; a node that still runs tries again by itself"
 	}
+	group := lockout.GetGroup()
 	switch {
+	case code == "evicted" && !c.view.Evicted(group, strings.TrimPrefix(lockout.GetNodeId(), group+"/")):
+		return "its eviction has ended, so start the node again if it is meant to return"
 	case code == "evicted" && isRetrying:
-		return "stop the node: it keeps trying, and returns as soon as its eviction ends"
+		return "stop the node if it still runs: it returns as soon as its eviction ends"
 	case code == "evicted":
 		return "stop the node; to let it in again, end its eviction" + then
 	case code == "no_secret":
@@ -29,7 +34,7 @@ func refusalRemedy(code string, isRetrying bool) string {
 	case code == "replayed_token":
 		return "find out who has that address, since the token may have been stolen"
 	case isRetrying:
-		return "correct its credentials" + then + ", but without a sidecar it reads a changed file only when it starts"
+		return "correct its credentials" + then + ", but one without a sidecar reads a changed file only when it starts"
 	}
 	return ""
 }
@@ -47,8 +52,11 @@ func (c *checker) refusedRegistrationFinding(lockout *slimcppb.Lockout) *Finding
 	}
 	f := newFinding(reason, subject, "%s from %s was %s by %s at %s: %s", who, lockout.GetAddress(), what,
 		fsm.ReplicaName(lockout.GetReplicaId()), c.formatTime(time.Unix(0, lockout.GetUnixNanos())), lockout.GetReason())
+	if fsm.IsRetrying(lockout, c.now) {
+		f.withDetail("the node was repeating its attempts, and that time is renewed only every %.0f minutes", fsm.LockoutRenewal.Minutes())
+	}
 	if !lockout.GetHeldBack() {
-		f.Remedy = refusalRemedy(lockout.GetCode(), fsm.IsRetrying(lockout, c.now))
+		f.Remedy = c.refusalRemedy(lockout)
 	}
 	return f.withGroups(lockout.GetGroup())
 }

@@ -22,6 +22,15 @@ func (c *checker) nodeFaults(node *fsm.Node) (faults Findings) {
 	return append(faults, c.checkLostServices(node)...)
 }
 
+func (c *checker) departedFinding(node *fsm.Node) *Finding {
+	f := nodeFinding(slimcppb.Reason_REASON_NODE_GONE, node, "node %s has departed: it has not been connected since %s",
+		node.ID, c.formatTime(node.LastSession.At))
+	if fsm.IsLockoutCurrent(c.view.Lockouts(c.now).Of(node.ID, ""), c.now) {
+		f.withRemedy("it has tried to register since, so follow the finding about that attempt")
+	}
+	return f
+}
+
 // checkNodeUnavailable finds a node that is leaving, departed, disconnected or silent.
 func (c *checker) checkNodeUnavailable(node *fsm.Node) *Finding {
 	switch {
@@ -31,7 +40,7 @@ func (c *checker) checkNodeUnavailable(node *fsm.Node) *Finding {
 		return nodeFinding(slimcppb.Reason_REASON_NODE_LEAVING, node, "node %s is leaving: its pod has ended, and other nodes of its group go on", node.ID).
 			withImpact(None)
 	case node.State == fsm.NodeDeparted:
-		return nodeFinding(slimcppb.Reason_REASON_NODE_GONE, node, "node %s has departed: it has not been connected since %s", node.ID, c.formatTime(node.LastSession.At))
+		return c.departedFinding(node)
 	case !node.Connected():
 		return c.disconnectedFinding(node)
 	case node.Silent:

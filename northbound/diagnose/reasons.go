@@ -101,8 +101,8 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 	},
 	slimcppb.Reason_REASON_NODE_REFUSED: {
 		helpSection: helpRefused,
-		remedy: "correct its credentials, then restart the node if it has no sidecar, " +
-			"and its file has changed or it is older than SLIM 3.6.1",
+		remedy: "correct its credentials; without a sidecar, restart the node if you have changed its file or secret, " +
+			"or if it is older than SLIM 3.6.1",
 	},
 	slimcppb.Reason_REASON_NODE_HELD_BACK: {
 		helpSection: helpLimit,

@@ -1,6 +1,7 @@
 package northbound
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -14,8 +15,17 @@ import (
 
 const stalled = slimcppb.Reason_REASON_MESSAGES_STALLED
 
+var outboxes = map[string]*slimcppb.Outbox{
+	"busy":    {Bytes: 1 << 20, WaitSeconds: 7, HasRoom: true},
+	"waits":   {Bytes: 5 << 20, WaitSeconds: 8, HasRoom: true, DroppedMessages: 3},
+	"full":    {Bytes: 32 << 20, WaitSeconds: 2},
+	"drops":   {Bytes: 32 << 20, WaitSeconds: 70, HasRoom: true, DroppedMessages: 12, RecentlyDropped: 9},
+	"dropped": {HasRoom: true, DroppedMessages: 12, RecentlyDropped: 9},
+}
+
 // congested returns the reports of sidecars that count each accepted link. In the hops, "a=h" says that h
-// does not take the messages of a, and "h-a" that the hop from h to a is saturated.
+// does not take the messages of a, and "h-a" that the hop from h to a is saturated. A word such as "h:c:waits"
+// names one of outboxes for the hop from h to c.
 func (f *fleet) congested(hops string) func(fsm.SessionName) *slimcppb.TrafficReport {
 	flow := func(from, to string) *slimcppb.Flow {
 		flow := &slimcppb.Flow{Messages: uint64(from[0]), Bytes: 1000 * uint64(from[0])}
@@ -23,6 +33,11 @@ func (f *fleet) congested(hops string) func(fsm.SessionName) *slimcppb.TrafficRe
 			flow.Congestion = slimcppb.Congestion_CONGESTION_NOT_TAKEN
 		} else if slices.Contains(strings.Fields(hops), from+"-"+to) {
 			flow.Congestion = slimcppb.Congestion_CONGESTION_SATURATED
+		}
+		for name, outbox := range outboxes {
+			if slices.Contains(strings.Fields(hops), from+":"+to+":"+name) {
+				flow.Outbox = outbox
+			}
 		}
 		return flow
 	}
@@ -58,6 +73,9 @@ var stallSituations = []Situation{{
 }, {
 	Name: "a sender waits for a slow line", Reason: stalled, Subject: "c", Impact: diagnose.Unknown, Colours: "a? c?",
 	Node: "c/1", Explain: "link h c", Verdict: isUnverified, build: threeSites, congested: "a=h h-c",
+}, {
+	Name: "a hung site loses messages", Reason: stalled, Subject: "c", Impact: diagnose.Loss, Colours: "c!",
+	Node: "c/1", Explain: "route org/ns/c a", Verdict: isUnverified, build: threeSites, congested: "h=c h:c:drops",
 }}
 
 func TestStallIsBlamedOnTheGroupAtItsEnd(t *testing.T) {
@@ -81,7 +99,7 @@ func TestStallIsBlamedOnTheGroupAtItsEnd(t *testing.T) {
 		"a=h c=h h=a h=c": "a: from h; a, c waits | c: from h; a, c waits",
 
 		"a=DIALLER DIALLER=DIALLED DIALLED=c": "c: from DIALLED; a, DIALLER waits",
-		"a=DIALLED DIALLED=DIALLER DIALLER=c": "c: from DIALLER; a, DIALLED waits",
+		"a=DIALLED DIALLED=DIALLER DIALLER=c": "c: from DIALLER | DIALLER: from DIALLED; a waits",
 		"DIALLER=DIALLED DIALLED=DIALLER":     "DIALLER: from DIALLED; DIALLER waits",
 	} {
 		brief := strings.NewReplacer(
@@ -98,6 +116,54 @@ func TestStallIsBlamedOnTheGroupAtItsEnd(t *testing.T) {
 		if got := strings.Join(got, " | "); got != named.Replace(want) {
 			t.Errorf("%s: got %q, want %q", named.Replace(hops), got, named.Replace(want))
 		}
+	}
+}
+
+func TestOutboxSaysWhoIsSlowAndWhatThatCosts(t *testing.T) {
+	const slow, hung = "group c does not take its messages from h fast enough", "group c does not take its messages from h"
+	for hops, want := range map[string]string{
+		"h-c h:c:busy":              "",
+		"h-c h:c:waits":             "IMPACT_NONE " + slow + " (5.0 MiB waiting for up to 8s, 0 dropped)",
+		"h=c h:c:drops":             "IMPACT_LOSS " + hung + " (32.0 MiB waiting for up to 1m10s, 9 dropped) restart a member",
+		"h:c:dropped":               "IMPACT_LOSS group c did not take its messages from h in time, and has lost 9 of them restart a member",
+		"h=c h:c:waits i:c:dropped": "IMPACT_LOSS " + hung + ", i (5.0 MiB waiting for up to 8s, 9 dropped) restart a member",
+		"a=h h-c h:c:full h=b h:b:waits": "IMPACT_NONE group b does not take its messages from h (5.0 MiB waiting for up to 8s, 0 dropped) | " +
+			"IMPACT_UNKNOWN " + slow + " (32.0 MiB waiting for up to 2s, 0 dropped), and all messages from group a wait",
+		// An outbox with room holds up nobody, so the cause is at the hub.
+		"a=h h-c h:c:busy": "IMPACT_UNKNOWN group h does not take its messages, and all messages from group a wait",
+	} {
+		f := threeSites(t)
+		var got []string
+		for _, finding := range diagnose.Fleet(f.serveCongested(hops).diagnosisInput(f.view())).Findings {
+			if text := fmt.Sprint(finding.Impact, " ", finding.Cause); strings.Contains(finding.Remedy, "member of a channel") {
+				got = append(got, text+" restart a member")
+			} else if finding.Reason == stalled {
+				got = append(got, text)
+			}
+		}
+		if slices.Sort(got); strings.Join(got, " | ") != want {
+			t.Errorf("%s: got %q, want %q", hops, got, want)
+		}
+	}
+}
+
+func TestDropsForATenantOnlyWarn(t *testing.T) {
+	for trusted, want := range map[string]diagnose.Impact{"a": diagnose.None, "a b": diagnose.Loss} {
+		f := withMTLS(t)
+		guardedBy("enforce", strings.Fields(trusted)...)(f)
+		found := diagnose.Fleet(f.serveCongested("a=b a:b:drops").diagnosisInput(f.view())).Findings
+		if found = found.Where(func(f *diagnose.Finding) bool { return f.Reason == stalled }); len(found) != 1 || found[0].Impact != want {
+			t.Errorf("with %q trusted: %v for %q", trusted, found.Impact(), found.Texts())
+		}
+	}
+}
+
+func TestPastDropsConcernNoRoute(t *testing.T) {
+	f := threeSites(t)
+	name := diagnose.NamePattern{Name: fsm.Name{C0: "org", C1: "ns", C2: "c"}, AnyInstance: true}
+	in := f.serveCongested("h:c:dropped").diagnosisInput(f.view())
+	if trace := diagnose.TraceRoute(in, diagnose.RouteQuery{Name: name, From: "a"}); !trace.Works() {
+		t.Errorf("got %q", trace.Lines)
 	}
 }
 
@@ -159,6 +225,12 @@ func TestMetricsHaveTheTrafficOfCountedLinks(t *testing.T) {
 	const there, back = `slimcp_link_messages_total{from="a",node_id="h/1",to="h"}`, `slimcp_link_bytes_total{from="h",node_id="h/1",to="a"}`
 	if got := scrape.Collect(t, f.serveCongested("h-a").Collectors()...).Series; got[there] != 'a' || got[back] != 1000*'h' {
 		t.Errorf("the counts are %v and %v", got[there], got[back])
+	}
+	got := scrape.Collect(t, f.serveCongested("h:a:drops").Collectors()...).Series
+	for name, want := range map[string]float64{"outbox_bytes": 32 << 20, "outbox_wait_seconds": 70, "dropped_messages_total": 12} {
+		if got := got["slimcp_link_"+name+`{from="h",node_id="h/1",to="a"}`]; got != want {
+			t.Errorf("%s is %v, want %v", name, got, want)
+		}
 	}
 	if _, shown := scrape.Collect(t, f.serveCongested("").Collectors()...).Series[there]; shown {
 		t.Error("a link whose traffic is unknown has a series")

@@ -43,6 +43,7 @@ func (s *Service) trafficOf(node *fsm.Node) *slimcppb.TrafficReport {
 type trafficCollector struct {
 	service                   *Service
 	messages, bytes, refusals *prometheus.Desc
+	waiting, wait, dropped    *prometheus.Desc
 }
 
 func (s *Service) trafficCollector() prometheus.Collector {
@@ -52,7 +53,13 @@ func (s *Service) trafficCollector() prometheus.Collector {
 	}
 	refusals := prometheus.NewDesc(prometheus.BuildFQName(metrics.Namespace, "guard", "refusals_total"),
 		"What the sidecar of node_id has refused a tenant, or would have in the mode report.", []string{"node_id", "tenant", "reason", "mode"}, nil)
-	return trafficCollector{s, describe("messages_total", "Messages"), describe("bytes_total", "Bytes of messages"), refusals}
+	return trafficCollector{
+		service: s, refusals: refusals,
+		messages: describe("messages_total", "Messages"), bytes: describe("bytes_total", "Bytes of messages"),
+		waiting: describe("outbox_bytes", "Bytes of the waiting messages"),
+		wait:    describe("outbox_wait_seconds", "The longest wait among the waiting messages"),
+		dropped: describe("dropped_messages_total", "Dropped messages"),
+	}
 }
 
 // Describe implements prometheus.Collector.
@@ -60,6 +67,9 @@ func (c trafficCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.messages
 	ch <- c.bytes
 	ch <- c.refusals
+	ch <- c.waiting
+	ch <- c.wait
+	ch <- c.dropped
 }
 
 // Collect implements prometheus.Collector.
@@ -67,6 +77,11 @@ func (c trafficCollector) Collect(ch chan<- prometheus.Metric) {
 	show := func(flow *slimcppb.Flow, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(c.messages, prometheus.CounterValue, float64(flow.GetMessages()), labels...)
 		ch <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(flow.GetBytes()), labels...)
+		if outbox := flow.GetOutbox(); outbox != nil {
+			ch <- prometheus.MustNewConstMetric(c.waiting, prometheus.GaugeValue, float64(outbox.GetBytes()), labels...)
+			ch <- prometheus.MustNewConstMetric(c.wait, prometheus.GaugeValue, float64(outbox.GetWaitSeconds()), labels...)
+			ch <- prometheus.MustNewConstMetric(c.dropped, prometheus.CounterValue, float64(outbox.GetDroppedMessages()), labels...)
+		}
 	}
 	in := c.service.diagnosisInput(c.service.reader.View())
 	for node, r := range in.GuardRefusals() {

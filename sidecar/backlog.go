@@ -2,10 +2,12 @@ package sidecar
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/sleep"
+	"github.com/slim-cp/slim-cp/internal/text/bytesize"
 	"github.com/slim-cp/slim-cp/sidecar/links/traffic"
 )
 
@@ -14,25 +16,29 @@ const (
 	// to count as still draining. It is more than stray messages, and less than a network of 256 kbit/s
 	// carries in that time.
 	minProgressBytes = 4 << 10
-	// backlogIdleTimeout is how long a stopping hub waits while none of its queued messages move. It
-	// also lets the last bytes leave the socket on a slow network.
+	// backlogIdleTimeout is how long a stopping hub waits while no outbox has a backlog, and none of
+	// the messages that are queued in nodes move. It also lets the last bytes leave the socket on a slow network.
 	backlogIdleTimeout = 3 * time.Second
 )
 
 // awaitBacklog waits while messages between other groups still pass through a hub whose routes have
-// moved away (protocol B2). It returns the sorted names of the neighbours that still have messages in
-// transit.
+// moved away, or wait in its outboxes (protocol B2). It describes the neighbours that have some left,
+// in the order of their names.
 func awaitBacklog(ctx context.Context, sample func() map[string]traffic.Transit) (left []string) {
 	movedAt, hasMoved := time.Now(), false
 	for before := sample(); sleep.For(ctx, inFlightTime); {
 		now := sample()
 		left = nil
 		for group, transit := range now {
-			moves := transit.Bytes >= before[group].Bytes+minProgressBytes
+			// A backlog is awaited even if it does not move: its receiver may wake up, and its senders
+			// cannot send it again by the other hub.
+			moves := hasBacklog(transit) || transit.Bytes >= before[group].Bytes+minProgressBytes
 			if moves {
 				movedAt, hasMoved = time.Now(), true
 			}
-			if moves || transit.HasQueuedMessages {
+			if waiting := transit.Outbox; hasBacklog(transit) {
+				left = append(left, fmt.Sprintf("%s (%d in its outbox, %s)", group, waiting.Messages, bytesize.Text(waiting.Bytes)))
+			} else if moves || transit.HasQueuedMessages {
 				left = append(left, group)
 			}
 		}
@@ -43,3 +49,7 @@ func awaitBacklog(ctx context.Context, sample func() map[string]traffic.Transit)
 	slices.Sort(left)
 	return left
 }
+
+// hasBacklog reports whether messages wait in a neighbour's outbox for more than a moment. Those of the
+// hub's own applications never cease, and may be there at any time.
+func hasBacklog(transit traffic.Transit) bool { return transit.Outbox.Wait >= inFlightTime }

@@ -18,6 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/text/bytesize"
 	"github.com/slim-cp/slim-cp/server/backup/bucket"
 )
 
@@ -111,7 +112,7 @@ func objectListing(objects, newest []bucket.Object, isWide bool) output.Listing 
 			"url": object.URL, "cluster_id": object.ClusterID, "generation": object.Generation, "index": object.Index,
 			"stored": stored, "bytes": object.Size, "newest": isNewest[object.URL], "before_restore": object.BeforeRestore,
 		}, object.URL, stored, object.ClusterID, strconv.FormatUint(object.Generation, 10), strconv.FormatUint(object.Index, 10),
-			output.BytesText(object.Size), output.OrAbsent(note))
+			bytesize.Text(object.Size), output.OrAbsent(note))
 	}
 	if len(objects) > 0 && !isWide {
 		list.Footer = []string{"-o wide shows the URLs, and -o name only them."}

@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/internal/cmdline"
 	"github.com/slim-cp/slim-cp/cmd/cli/output"
+	"github.com/slim-cp/slim-cp/internal/text/bytesize"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -68,7 +69,7 @@ func (r *snapshotRestore) run(command *cobra.Command, file checkedSnapshot) erro
 		defer cancel()
 		var sent output.ByteCount
 		defer output.ShowProgress(command, func() string {
-			return "Restoring: " + sent.String() + " of " + output.BytesText(file.size) + " sent"
+			return "Restoring: " + sent.String() + " of " + bytesize.Text(file.size) + " sent"
 		})()
 		answer, err = sendSnapshot(ctx, api, io.TeeReader(file.reader(), &sent), options)
 		if err != nil && progress.HasSent() && !errors.Is(err, client.ErrNoCheck) {

@@ -482,8 +482,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: slim-cp}
             exp_annotations:
-              summary: A site does not take its messages, and holds up those of others.
-              description: "Such sites: 1. slim-cp status names them, and the sites that wait."
+              summary: A site does not take its messages, so they are dropped or hold up others.
+              description: "Such sites: 1. slim-cp status names them, with what waits and what was dropped."
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-stall
       - {alertname: SlimCPMessagesAtRisk, eval_time: 11m}
       - {alertname: SlimCPMessagesStall, eval_time: 20m}

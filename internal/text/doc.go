@@ -1,5 +1,6 @@
 // Package text groups the packages that work on strings:
 //
+//   - bytesize formats sizes.
 //   - nearest suggests the name that a user probably meant.
 //   - shell builds the commands that people paste.
 //   - shorten truncates untrusted texts.

@@ -31,7 +31,7 @@ type groupSummary struct {
 	Nodes     uint32 `json:"nodes"`
 	Connected uint32 `json:"connected"`
 	// Hub is set if the group is a hub. Stall is "stalled" or "waits" if the group causes or suffers a
-	// stall.
+	// stall, and "drops" if it has lost messages in one.
 	Hub   *hubRole `json:"hub,omitempty"`
 	Stall string   `json:"stall,omitempty"`
 }

@@ -8,11 +8,12 @@ import (
 )
 
 // Labels for congestion. A group is "stalled" if it does not read its messages, and "waits" if its
-// messages are queued behind such a group. One direction of a link is "stalled" if it is part of a
-// stall, and "saturated" if it carries as much as it can.
+// messages are queued behind such a group. It has "drops" for a while after it has lost some. One
+// direction of a link is "stalled" if it is part of a stall, and "saturated" if it carries as much as it can.
 const (
 	stalled   = "stalled"
 	waits     = "waits"
+	drops     = "drops"
 	saturated = "saturated"
 )
 
@@ -21,12 +22,17 @@ type flow struct {
 	Messages   float32 `json:"messages"`
 	Bytes      float32 `json:"bytes"`
 	Congestion string  `json:"congestion,omitempty"`
+	// Waiting is the size of the outbox in bytes, and Wait its longest wait in seconds. Both are left out
+	// for a wait below a second. Dropped counts the recent drops.
+	Waiting uint64 `json:"waiting,omitempty"`
+	Wait    uint32 `json:"wait,omitempty"`
+	Dropped uint64 `json:"dropped,omitempty"`
 }
 
 // linkTraffic is the flow from the first of two groups to the second, and the flow back. Nil means unknown.
 type linkTraffic *[2]flow
 
-// stallLabelsByGroup maps each group that is involved in a stall to its label, stalled or waits.
+// stallLabelsByGroup maps each group that is involved in a stall to its label.
 func stallLabelsByGroup(report *diagnose.Report) map[string]string {
 	words := map[string]string{}
 	for _, f := range report.Findings {
@@ -38,7 +44,9 @@ func stallLabelsByGroup(report *diagnose.Report) map[string]string {
 				words[group] = waits
 			}
 		}
-		words[f.Subject.Name] = stalled
+		if words[f.Subject.Name] = stalled; f.IsOver {
+			words[f.Subject.Name] = drops
+		}
 	}
 	return words
 }
@@ -60,7 +68,11 @@ func (d *diagnosedView) trafficBetween(a, b string) linkTraffic {
 }
 
 func (d *diagnosedView) flowTo(receiver string, counted *slimcppb.Flow) flow {
-	f := flow{Messages: counted.GetMessagesPerSecond(), Bytes: counted.GetBytesPerSecond()}
+	outbox := counted.GetOutbox()
+	f := flow{Messages: counted.GetMessagesPerSecond(), Bytes: counted.GetBytesPerSecond(), Dropped: outbox.GetRecentlyDropped()}
+	if outbox.GetWaitSeconds() > 0 {
+		f.Waiting, f.Wait = outbox.GetBytes(), outbox.GetWaitSeconds()
+	}
 	switch congestion := counted.GetCongestion(); {
 	case congestion == slimcppb.Congestion_CONGESTION_NONE:
 	case congestion == slimcppb.Congestion_CONGESTION_SATURATED && d.stallLabelByGroup()[receiver] != stalled:

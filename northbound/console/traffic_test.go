@@ -60,8 +60,9 @@ func (f *countedFleet) get(path string, answer any) {
 }
 
 type flows []struct {
-	Messages, Bytes float64
-	Congestion      string
+	Messages, Bytes        float64
+	Congestion             string
+	Waiting, Wait, Dropped int
 }
 
 func (all flows) String() string {
@@ -70,7 +71,11 @@ func (all flows) String() string {
 	}
 	var texts []string
 	for _, flow := range all {
-		texts = append(texts, strings.TrimSpace(fmt.Sprintf("%v/%v %s", flow.Messages, flow.Bytes, flow.Congestion)))
+		text := strings.TrimSpace(fmt.Sprintf("%v/%v %s", flow.Messages, flow.Bytes, flow.Congestion))
+		if flow.Waiting+flow.Dropped > 0 {
+			text += fmt.Sprintf(" %d for %d s, %d dropped", flow.Waiting, flow.Wait, flow.Dropped)
+		}
+		texts = append(texts, text)
 	}
 	return strings.Join(texts, " and ")
 }
@@ -107,6 +112,15 @@ func TestMapHasTheHubsAndTheTraffic(t *testing.T) {
 		newCountedFleet(t, w).wantMap(
 			"a: 0 <nil>", "h: 0 &{carries }", "i: 0 &{spare }",
 			"a~h: 20/2000 and 0.5/50", "h~z: 9/900 and 0/0", "a~i: unknown")
+	})
+}
+
+func TestMapHasTheOutboxesAndTheirDrops(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		f := newCountedFleet(t, w)
+		f.a.Sent.Outbox = &slimcppb.Outbox{Bytes: 500, WaitSeconds: 2, HasRoom: true}
+		f.z.Sent.Outbox = &slimcppb.Outbox{Bytes: 70, RecentlyDropped: 4, HasRoom: true}
+		f.wantMap("a: 0 <nil>", "z: 3 <nil> drops", "a~h: 20/2000 and 0.5/50 500 for 2 s, 0 dropped", "h~z: 9/900 0 for 0 s, 4 dropped and 0/0")
 	})
 }
 

@@ -69,6 +69,8 @@ type Finding struct {
 	Blocking bool
 	// Routine is true if the finding is about normal work in progress, as in any fleet whose names come and go.
 	Routine bool
+	// IsOver is true if the cause has ended, and the finding remains for the harm that it did.
+	IsOver bool
 
 	// explainedByOther is true if another finding, about a node or a link, explains this finding.
 	explainedByOther bool

@@ -21,6 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/sidecar/links/inbound"
 	"github.com/slim-cp/slim-cp/southbound/linkkey"
 	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -109,10 +110,7 @@ func (s *site) dial(hub *site) net.Conn { return tls.Client(must.Value(hub.port.
 
 func reachesNode(conn net.Conn) bool {
 	defer synctest.Wait()
-	answer := make([]byte, 1)
-	_, _ = conn.Write([]byte("x")) // The read fails too.
-	_, err := conn.Read(answer)
-	return err == nil && answer[0] == 'x'
+	return linkwire.IsEchoed(conn)
 }
 
 func expect(t *testing.T, what string, holds bool) {
@@ -149,7 +147,8 @@ func TestUnknownClientsOnlyRaiseACounter(t *testing.T) {
 			expect(t, who+" is refused", !reachesNode(tls.Client(must.Value(hub.port.Dial()), security)))
 		}
 		expect(t, "a neighbour gets in", reachesNode(a.dial(hub)))
-		if got, want := hub.Status(), (inbound.Status{Listening: true, Connections: 1, UnknownKeys: 1, FailedHandshakes: 3}); got != want {
+		got := hub.Status()
+		if want := (inbound.Status{Listening: true, Connections: 1, UnknownKeys: 1, FailedHandshakes: 3, Outboxes: got.Outboxes}); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 		expect(t, "the log is quiet", hub.log.Len() == logged)

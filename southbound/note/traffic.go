@@ -5,14 +5,18 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// MaxTrafficBytes bounds a traffic report. A neighbour takes about 70 bytes, so some 3,000 fit.
+// MaxTrafficBytes bounds a traffic report. A neighbour takes about 75 bytes, so some 3,000 fit.
 const MaxTrafficBytes = 224 << 10
+
+// LongWait is how long a message must have waited in an outbox for its receiver to count as slow.
+const LongWait = 8 * time.Second
 
 // fieldOverhead is the most bytes that a protobuf tag and length add to an entry of a report.
 const fieldOverhead = 3
@@ -37,14 +41,28 @@ func BoundedTraffic(report *slimcppb.TrafficReport, maxBytes int) *slimcppb.Traf
 	return bounded
 }
 
+// congestion ranks a neighbour. Recent drops count like a stall, since they outlast their congestion.
 func congestion(n *slimcppb.NeighbourTraffic) slimcppb.Congestion {
+	if n.GetSent().GetOutbox().GetRecentlyDropped() > 0 {
+		return slimcppb.Congestion_CONGESTION_NOT_TAKEN
+	}
 	return max(n.GetReceived().GetCongestion(), n.GetSent().GetCongestion())
 }
 
 func sanitizeFlow(flow *slimcppb.Flow) *slimcppb.Flow {
 	return &slimcppb.Flow{
-		Messages: flow.GetMessages(), Bytes: flow.GetBytes(), Congestion: flow.GetCongestion(),
+		Messages: flow.GetMessages(), Bytes: flow.GetBytes(), Congestion: flow.GetCongestion(), Outbox: sanitizeOutbox(flow.GetOutbox()),
 		MessagesPerSecond: sanitizeRate(flow.GetMessagesPerSecond()), BytesPerSecond: sanitizeRate(flow.GetBytesPerSecond()),
+	}
+}
+
+func sanitizeOutbox(outbox *slimcppb.Outbox) *slimcppb.Outbox {
+	if outbox == nil {
+		return nil
+	}
+	return &slimcppb.Outbox{
+		Messages: outbox.GetMessages(), Bytes: outbox.GetBytes(), WaitSeconds: outbox.GetWaitSeconds(), HasRoom: outbox.GetHasRoom(),
+		DroppedMessages: outbox.GetDroppedMessages(), RecentlyDropped: outbox.GetRecentlyDropped(),
 	}
 }
 

@@ -472,13 +472,13 @@ async function traffic() {
   fleet = hubFleet(5, ["aside", "carries", "spare"], { stall: true });
   for (const words of ["stepped aside", "carries messages", "spare", "waits"]) await see(".label", words);
 
-  const flows = [{ messages: 0.5, bytes: 999_900, congestion: "stalled" }, { messages: 0, bytes: 0 }];
+  const flows = [{ messages: 0.5, bytes: 999_900, congestion: "stalled", waiting: 32e6, wait: 70, dropped: 9 }, { messages: 0, bytes: 0 }];
   await page.route("**/api/link?*", (route) => route.fulfill({ json: { state: "APPLIED", id: "1", traffic: flows } }));
   await page.route("**/api/links?*", (route) => route.fulfill({ json: { rows: [{ a: "hub-a", b: "rome", state: "APPLIED", traffic: flows }], all: 1, total: 1 } }));
   await open("Links");
-  await see("td", "to rome 0.5 msg/s, 1 MB/s stalledto hub-a 0 msg/s, 0 B/s");
+  await see("td", "to rome 0.5 msg/s, 1 MB/s stalled 32 MB waiting for 70 s, 9 droppedto hub-a 0 msg/s, 0 B/s");
   await follow("hub-a – rome");
-  await see(".facts", "hub-a → rome0.5 msg/s, 1 MB/s stalledrome → hub-a0 msg/s, 0 B/s");
+  await see(".facts", "hub-a → rome0.5 msg/s, 1 MB/s stalled 32 MB waiting for 70 s, 9 droppedrome → hub-a0 msg/s, 0 B/s");
 
   const replica = (name, days, needsRenewal) => ({
     replicaId: `${name}-bffb2f77`, name, role: "REPLICA_ROLE_VOTER", healthy: true, health: "healthy", problem: "", snapshots: { ageMs: String(days * 3600_000) },

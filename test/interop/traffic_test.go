@@ -100,7 +100,7 @@ func TestCountsAgreeWithWhatApplicationsSend(t *testing.T) {
 	}
 }
 
-func TestHungApplicationIsNamedWithThoseWhoWait(t *testing.T) {
+func TestHungApplicationHoldsUpNoOtherSite(t *testing.T) {
 	t.Parallel()
 	s := startCountedStar(t)
 	caller, agent := simulator.FleetName("berlin", 1), simulator.FleetName("rome", 1)
@@ -119,20 +119,19 @@ func TestHungApplicationIsNamedWithThoseWhoWait(t *testing.T) {
 	calls := connect(running, s.berlin)
 	go calls.Serve(caller, func(ping.Message) {})
 	s.wantReached(t, s.rome, observer.NameOf(agent), "berlin")
-	s.MustOperate(t, "ping", "berlin", "paris", "--count", "1")
 	go func() {
-		call := ping.Message{From: caller, To: agent, Kind: strings.Repeat("x", 8000)}
-		for ticks := time.Tick(2 * time.Millisecond); running.Err() == nil; <-ticks {
+		call := ping.Message{From: caller, To: agent, Kind: strings.Repeat("x", 64_000)}
+		for ticks := time.Tick(10 * time.Millisecond); running.Err() == nil; <-ticks {
 			calls.Send(call)
 		}
 	}()
 
-	const cause = "group rome does not take its messages from hub, and all messages from group berlin wait"
+	const cause = "group rome does not take its messages from hub ("
 	s.awaitWords(t, "status --strict", true, cause)
-	s.awaitWords(t, "ping berlin paris --count 1", true, cause)
+	s.MustOperate(t, "ping", "berlin", "paris", "--count", "3")
 	s.awaitWords(t, "explain route "+observer.NameOf(agent)+" paris", true, cause)
 	stopCalling()
 	endAgent()
-	s.awaitWords(t, "status --strict", false, "Converged")
-	s.MustOperate(t, "ping", "berlin", "paris", "--count", "1")
+	s.awaitWords(t, "status --strict", true, "group rome did not take its messages from hub in time")
+	s.MustOperate(t, "ping", "berlin", "rome", "--count", "1")
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/internal/text/bytesize"
 )
 
 // progressInterval is how often a line of progress is drawn.
@@ -59,16 +61,5 @@ func (c *ByteCount) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// String returns the total, as BytesText formats it.
-func (c *ByteCount) String() string { return BytesText(c.n.Load()) }
-
-// BytesText formats a size in B, KiB or MiB.
-func BytesText(n int64) string {
-	switch {
-	case n < 1<<10:
-		return fmt.Sprintf("%d B", n)
-	case n < 1<<20:
-		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
-	}
-	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-}
+// String returns the total, as bytesize.Text formats it.
+func (c *ByteCount) String() string { return bytesize.Text(c.n.Load()) }

@@ -14,6 +14,13 @@ const (
 	// MaxWindow is the largest flow-control window. It is also the bit mask of a window increment, and
 	// of a stream id.
 	MaxWindow = 1<<31 - 1
+	// MaxFrameBytes is the largest payload of a frame that every endpoint must accept.
+	MaxFrameBytes = 16 << 10
+	// SettingBytes is the size of one entry of a SETTINGS frame, and IncrementBytes that of a
+	// WINDOW_UPDATE's payload.
+	SettingBytes, IncrementBytes = 6, 4
+	// SettingInitialWindow identifies the setting for the initial flow-control window of each stream.
+	SettingInitialWindow = 0x4
 )
 
 // Type is the type of a frame.
@@ -61,6 +68,12 @@ func (h Header) NeedsContinuation() bool {
 func (h Header) AppendTo(out []byte) []byte {
 	out = binary.BigEndian.AppendUint32(out, uint32(h.Length)<<8|uint32(h.Type))
 	return binary.BigEndian.AppendUint32(append(out, h.Flags), h.Stream)
+}
+
+// AppendWindowUpdate appends a WINDOW_UPDATE frame to out. Stream 0 stands for the connection.
+func AppendWindowUpdate(out []byte, stream uint32, credit int) []byte {
+	out = Header{Length: IncrementBytes, Type: WindowUpdate, Stream: stream}.AppendTo(out)
+	return binary.BigEndian.AppendUint32(out, uint32(credit))
 }
 
 // Part identifies which part of an HTTP/2 byte stream a Piece belongs to.

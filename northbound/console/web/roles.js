@@ -12,7 +12,7 @@ const duties = { carries: "carries messages", spare: "spare", apart: "keeps site
 /** @type {Record<string, string>} */
 const marks = { drained: "drained", aside: "stepped aside", "cut off": "cut off", down: "down" };
 /** @type {Record<string, string>} */
-const stalls = { stalled: "does not take its messages", waits: "its messages wait" };
+const stalls = { stalled: "does not take its messages", waits: "its messages wait", drops: "has lost messages" };
 
 /**
  * roleWords returns the role, and then what it would hide. It is empty if nothing is known of a hub.

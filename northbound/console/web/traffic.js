@@ -2,7 +2,15 @@
 
 import { badge, html } from "./dom.js";
 
-/** @typedef {{messages: number, bytes: number, congestion?: string}} Flow what passes one way in a second */
+/**
+ * @typedef {object} Flow what passes one way in a second, and what is in the outbox of that way
+ * @property {number} messages
+ * @property {number} bytes
+ * @property {string} [congestion]
+ * @property {number} [waiting] bytes
+ * @property {number} [wait] seconds
+ * @property {number} [dropped] messages
+ */
 /** @typedef {Flow[] | null | undefined} Traffic the flow from the first group to the second, and the one back */
 /** @typedef {{duty: string, mark: string}} Hub */
 /** @typedef {{name: string, health: number, nodes: number, connected: number, hub?: Hub, stall?: string}} Group */
@@ -21,12 +29,22 @@ const tenths = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 /** @type {Record<string, string>} */
 const congestions = { stalled: "stalled", saturated: "saturated" };
 
-/** @param {number} bytes in a second */
-export function byteRate(bytes) {
+/** @param {number} bytes */
+function byteSize(bytes) {
   const rounded = Number(Math.ceil(bytes).toPrecision(3));
   const unit = Math.max(0, units.findLastIndex((_, i) => rounded >= 1000 ** i));
-  return `${digits.format(rounded / 1000 ** unit)} ${units[unit]}/s`;
+  return `${digits.format(rounded / 1000 ** unit)} ${units[unit]}`;
 }
+
+/** @param {number} bytes in a second */
+export const byteRate = (bytes) => `${byteSize(bytes)}/s`;
+
+/**
+ * outboxWords tells what waits and what was dropped. It is empty if there is neither.
+ * @param {Flow} flow
+ */
+const outboxWords = ({ waiting, wait, dropped }) =>
+  [waiting && `${byteSize(waiting)} waiting for ${wait} s`, dropped && `${dropped} dropped`].filter(Boolean).join(", ");
 
 /** @param {Flow} flow */
 export const rates = ({ messages, bytes }) => `${tenths.format(messages < 100 ? messages : Math.round(messages))} msg/s, ${byteRate(bytes)}`;
@@ -45,13 +63,17 @@ export const bytesOf = (traffic) => (traffic ? traffic[0].bytes + traffic[1].byt
  */
 export function trafficLines(a, b, traffic) {
   const ways = [`${a} → ${b}`, `${b} → ${a}`];
-  return traffic?.map((flow, i) => `${ways[i]}: ${rates(flow)}${flow.congestion ? ` (${congestions[flow.congestion]})` : ""}`) ?? ["traffic unknown"];
+  return traffic?.map((flow, i) => {
+    const remarks = [congestions[flow.congestion ?? ""], outboxWords(flow)].filter(Boolean).join(", ");
+    return `${ways[i]}: ${rates(flow)}${remarks && ` (${remarks})`}`;
+  }) ?? ["traffic unknown"];
 }
 
 /** @param {Flow} flow */
 export const flowText = (flow) => [
   html("span", { class: "rates" }, rates(flow)),
   flow.congestion && [" ", badge(flow.congestion === "stalled" ? "waiting" : "absent", congestions[flow.congestion])],
+  outboxWords(flow) && [" ", html("small", {}, outboxWords(flow))],
 ];
 
 /**

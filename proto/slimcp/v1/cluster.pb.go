@@ -79,7 +79,7 @@ const (
 	Reason_REASON_NODE_ASIDE              Reason = 78  // routes lead around a connected hub, which stops, returns or cannot be reached
 	Reason_REASON_SIDECAR_CANNOT_WRITE    Reason = 68  // a sidecar cannot write one of its files
 	Reason_REASON_SINGLE_POINT_OF_FAILURE Reason = 69  // the loss of one node would separate other groups; it is only a note
-	Reason_REASON_MESSAGES_STALLED        Reason = 79  // a group does not take its messages, and may hold up those of others
+	Reason_REASON_MESSAGES_STALLED        Reason = 79  // a group does not take its messages, or has lost some for that reason
 	Reason_REASON_TENANT_REFUSED          Reason = 80  // the guard refuses messages of a tenant, or would
 	Reason_REASON_LINK_UNGUARDED          Reason = 81  // no sidecar checks what a tenant sends to a trusted group
 	Reason_REASON_HUB_HELD_DOWN           Reason = 82  // routes lead around a hub for a time, since it has failed repeatedly

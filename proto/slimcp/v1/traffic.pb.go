@@ -199,6 +199,7 @@ type Flow struct {
 	MessagesPerSecond float32    `protobuf:"fixed32,3,opt,name=messages_per_second,json=messagesPerSecond,proto3" json:"messages_per_second,omitempty"`
 	BytesPerSecond    float32    `protobuf:"fixed32,4,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	Congestion        Congestion `protobuf:"varint,5,opt,name=congestion,proto3,enum=slimcp.v1.Congestion" json:"congestion,omitempty"`
+	Outbox            *Outbox    `protobuf:"bytes,6,opt,name=outbox,proto3" json:"outbox,omitempty"` // only for the flow from the accepting node to its neighbour
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -268,6 +269,102 @@ func (x *Flow) GetCongestion() Congestion {
 	return Congestion_CONGESTION_NONE
 }
 
+func (x *Flow) GetOutbox() *Outbox {
+	if x != nil {
+		return x.Outbox
+	}
+	return nil
+}
+
+// Outbox is what a sidecar keeps for a neighbour that does not take its messages at once (protocol H18).
+type Outbox struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What waits now, and for how long the oldest message has waited.
+	Messages    uint64 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"`
+	Bytes       uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	WaitSeconds uint32 `protobuf:"varint,3,opt,name=wait_seconds,json=waitSeconds,proto3" json:"wait_seconds,omitempty"`
+	// False while the outbox is full and its neighbour is fast, so that the senders have to wait.
+	HasRoom bool `protobuf:"varint,4,opt,name=has_room,json=hasRoom,proto3" json:"has_room,omitempty"`
+	// The messages for which there was no room. The total is kept like those of the flow.
+	DroppedMessages uint64 `protobuf:"varint,5,opt,name=dropped_messages,json=droppedMessages,proto3" json:"dropped_messages,omitempty"`
+	// Those among them since the last five minutes without a drop.
+	RecentlyDropped uint64 `protobuf:"varint,6,opt,name=recently_dropped,json=recentlyDropped,proto3" json:"recently_dropped,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Outbox) Reset() {
+	*x = Outbox{}
+	mi := &file_proto_slimcp_v1_traffic_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Outbox) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Outbox) ProtoMessage() {}
+
+func (x *Outbox) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_traffic_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Outbox.ProtoReflect.Descriptor instead.
+func (*Outbox) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_traffic_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Outbox) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *Outbox) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Outbox) GetWaitSeconds() uint32 {
+	if x != nil {
+		return x.WaitSeconds
+	}
+	return 0
+}
+
+func (x *Outbox) GetHasRoom() bool {
+	if x != nil {
+		return x.HasRoom
+	}
+	return false
+}
+
+func (x *Outbox) GetDroppedMessages() uint64 {
+	if x != nil {
+		return x.DroppedMessages
+	}
+	return 0
+}
+
+func (x *Outbox) GetRecentlyDropped() uint64 {
+	if x != nil {
+		return x.RecentlyDropped
+	}
+	return 0
+}
+
 // TrafficReport is what a sidecar that accepts links reports to its replica. Each report replaces
 // the previous one.
 type TrafficReport struct {
@@ -280,7 +377,7 @@ type TrafficReport struct {
 
 func (x *TrafficReport) Reset() {
 	*x = TrafficReport{}
-	mi := &file_proto_slimcp_v1_traffic_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_traffic_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -292,7 +389,7 @@ func (x *TrafficReport) String() string {
 func (*TrafficReport) ProtoMessage() {}
 
 func (x *TrafficReport) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_traffic_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_traffic_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -305,7 +402,7 @@ func (x *TrafficReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrafficReport.ProtoReflect.Descriptor instead.
 func (*TrafficReport) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_traffic_proto_rawDescGZIP(), []int{3}
+	return file_proto_slimcp_v1_traffic_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TrafficReport) GetNeighbours() []*NeighbourTraffic {
@@ -333,7 +430,7 @@ type NeighbourTraffic struct {
 
 func (x *NeighbourTraffic) Reset() {
 	*x = NeighbourTraffic{}
-	mi := &file_proto_slimcp_v1_traffic_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_traffic_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -345,7 +442,7 @@ func (x *NeighbourTraffic) String() string {
 func (*NeighbourTraffic) ProtoMessage() {}
 
 func (x *NeighbourTraffic) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_traffic_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_traffic_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -358,7 +455,7 @@ func (x *NeighbourTraffic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NeighbourTraffic.ProtoReflect.Descriptor instead.
 func (*NeighbourTraffic) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_traffic_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_traffic_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *NeighbourTraffic) GetGroup() string {
@@ -394,7 +491,7 @@ const file_proto_slimcp_v1_traffic_proto_rawDesc = "" +
 	"\fdest_node_id\x18\x03 \x01(\tR\n" +
 	"destNodeId\x12(\n" +
 	"\ato_dest\x18\x04 \x01(\v2\x0f.slimcp.v1.FlowR\x06toDest\x12,\n" +
-	"\tto_source\x18\x05 \x01(\v2\x0f.slimcp.v1.FlowR\btoSource\"\xc9\x01\n" +
+	"\tto_source\x18\x05 \x01(\v2\x0f.slimcp.v1.FlowR\btoSource\"\xf4\x01\n" +
 	"\x04Flow\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12.\n" +
@@ -402,7 +499,15 @@ const file_proto_slimcp_v1_traffic_proto_rawDesc = "" +
 	"\x10bytes_per_second\x18\x04 \x01(\x02R\x0ebytesPerSecond\x125\n" +
 	"\n" +
 	"congestion\x18\x05 \x01(\x0e2\x15.slimcp.v1.CongestionR\n" +
-	"congestion\"\x82\x01\n" +
+	"congestion\x12)\n" +
+	"\x06outbox\x18\x06 \x01(\v2\x11.slimcp.v1.OutboxR\x06outbox\"\xce\x01\n" +
+	"\x06Outbox\x12\x1a\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12!\n" +
+	"\fwait_seconds\x18\x03 \x01(\rR\vwaitSeconds\x12\x19\n" +
+	"\bhas_room\x18\x04 \x01(\bR\ahasRoom\x12)\n" +
+	"\x10dropped_messages\x18\x05 \x01(\x04R\x0fdroppedMessages\x12)\n" +
+	"\x10recently_dropped\x18\x06 \x01(\x04R\x0frecentlyDropped\"\x82\x01\n" +
 	"\rTrafficReport\x12;\n" +
 	"\n" +
 	"neighbours\x18\x01 \x03(\v2\x1b.slimcp.v1.NeighbourTrafficR\n" +
@@ -433,31 +538,33 @@ func file_proto_slimcp_v1_traffic_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_traffic_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_proto_slimcp_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_proto_slimcp_v1_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_proto_slimcp_v1_traffic_proto_goTypes = []any{
 	(Congestion)(0),            // 0: slimcp.v1.Congestion
 	(*ListTrafficRequest)(nil), // 1: slimcp.v1.ListTrafficRequest
 	(*LinkTraffic)(nil),        // 2: slimcp.v1.LinkTraffic
 	(*Flow)(nil),               // 3: slimcp.v1.Flow
-	(*TrafficReport)(nil),      // 4: slimcp.v1.TrafficReport
-	(*NeighbourTraffic)(nil),   // 5: slimcp.v1.NeighbourTraffic
-	(*GuardRefusals)(nil),      // 6: slimcp.v1.GuardRefusals
+	(*Outbox)(nil),             // 4: slimcp.v1.Outbox
+	(*TrafficReport)(nil),      // 5: slimcp.v1.TrafficReport
+	(*NeighbourTraffic)(nil),   // 6: slimcp.v1.NeighbourTraffic
+	(*GuardRefusals)(nil),      // 7: slimcp.v1.GuardRefusals
 }
 var file_proto_slimcp_v1_traffic_proto_depIdxs = []int32{
 	3, // 0: slimcp.v1.LinkTraffic.to_dest:type_name -> slimcp.v1.Flow
 	3, // 1: slimcp.v1.LinkTraffic.to_source:type_name -> slimcp.v1.Flow
 	0, // 2: slimcp.v1.Flow.congestion:type_name -> slimcp.v1.Congestion
-	5, // 3: slimcp.v1.TrafficReport.neighbours:type_name -> slimcp.v1.NeighbourTraffic
-	6, // 4: slimcp.v1.TrafficReport.refusals:type_name -> slimcp.v1.GuardRefusals
-	3, // 5: slimcp.v1.NeighbourTraffic.received:type_name -> slimcp.v1.Flow
-	3, // 6: slimcp.v1.NeighbourTraffic.sent:type_name -> slimcp.v1.Flow
-	1, // 7: slimcp.v1.TrafficService.ListTraffic:input_type -> slimcp.v1.ListTrafficRequest
-	2, // 8: slimcp.v1.TrafficService.ListTraffic:output_type -> slimcp.v1.LinkTraffic
-	8, // [8:9] is the sub-list for method output_type
-	7, // [7:8] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	4, // 3: slimcp.v1.Flow.outbox:type_name -> slimcp.v1.Outbox
+	6, // 4: slimcp.v1.TrafficReport.neighbours:type_name -> slimcp.v1.NeighbourTraffic
+	7, // 5: slimcp.v1.TrafficReport.refusals:type_name -> slimcp.v1.GuardRefusals
+	3, // 6: slimcp.v1.NeighbourTraffic.received:type_name -> slimcp.v1.Flow
+	3, // 7: slimcp.v1.NeighbourTraffic.sent:type_name -> slimcp.v1.Flow
+	1, // 8: slimcp.v1.TrafficService.ListTraffic:input_type -> slimcp.v1.ListTrafficRequest
+	2, // 9: slimcp.v1.TrafficService.ListTraffic:output_type -> slimcp.v1.LinkTraffic
+	9, // [9:10] is the sub-list for method output_type
+	8, // [8:9] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_traffic_proto_init() }
@@ -472,7 +579,7 @@ func file_proto_slimcp_v1_traffic_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_traffic_proto_rawDesc), len(file_proto_slimcp_v1_traffic_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -4,7 +4,7 @@
 // the neighbours' public keys that it is given, and forwards each connection to a listener of the node
 // on loopback. On the way the bytes pass through these packages:
 //
-//	remote ── TLS ── traffic ── routewait ── pacing ── guard ── routewait ── node
+//	remote ── TLS ── traffic ── routewait ── pacing ── guard ── routewait ── outbox ── node
 //
 // routewait wraps both ends, and sees the bytes that are written to each. A panic in any stage ends
 // only one connection.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
@@ -30,5 +31,5 @@ func TestGateAcknowledgesAtOnce(t *testing.T) {
 	_ = nodePort.(*net.TCPListener).SetDeadline(time.Now().Add(10 * time.Second))
 	node := must.Value(nodePort.Accept())
 	defer node.Close()
-	process.ExpectPromptAcks(t, line, node)
+	process.ExpectPromptAcks(t, line, node, linkwire.Probe())
 }

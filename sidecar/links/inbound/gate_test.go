@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/slim-cp/slim-cp/southbound/linkkey"
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -89,10 +90,7 @@ func withStar(t *testing.T, play func(t *testing.T, hub *hub, a, b site)) {
 
 func reachesNode(conn net.Conn) bool {
 	defer synctest.Wait()
-	answer := make([]byte, 1)
-	_, _ = conn.Write([]byte("x")) // The read fails too.
-	_, err := conn.Read(answer)
-	return err == nil && answer[0] == 'x'
+	return linkwire.IsEchoed(conn)
 }
 
 func TestPROXYHeaderOfALoadBalancerIsPassedOver(t *testing.T) {
@@ -188,7 +186,7 @@ func TestPanicEndsOneConnection(t *testing.T) {
 		expect(t, "a neighbour gets in", reachesNode(bystander))
 		for range 3 {
 			conn := a.dial(hub)
-			must.Value(conn.Write([]byte("!")))
+			must.Value(conn.Write(append([]byte("!"), linkwire.Probe()[1:]...)))
 			expect(t, "the connection ends", !reachesNode(conn))
 		}
 		expect(t, "the other connection goes on", reachesNode(bystander) && hub.Status().Connections == 1)

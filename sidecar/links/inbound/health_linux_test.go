@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
@@ -28,7 +29,7 @@ func TestGateHearsASiteThatOnlyListens(t *testing.T) {
 	line := must.Value((&tls.Dialer{Config: a.security()}).DialContext(t.Context(), "tcp", port.Addr().String()))
 	defer line.Close()
 	go func() { _, _ = io.Copy(node, node) }()
-	must.Value(line.Write([]byte("x")))
+	must.Value(line.Write(linkwire.Probe()))
 	for _, isFed := range []bool{false, true} {
 		ticks := time.Tick(10 * time.Millisecond)
 		for deadline := time.Now().Add(10 * time.Second); h.meter.IsMostlySilent(200*time.Millisecond) == isFed; <-ticks {
@@ -36,7 +37,7 @@ func TestGateHearsASiteThatOnlyListens(t *testing.T) {
 				t.Fatalf("the site is sent bytes: %t, and counts as silent: %[1]t", isFed)
 			}
 			if isFed {
-				must.Value(node.Write([]byte("x")))
+				must.Value(node.Write(linkwire.Probe()))
 			}
 		}
 	}

@@ -7,9 +7,6 @@ import (
 	"github.com/slim-cp/slim-cp/internal/network/frames"
 )
 
-// maxFrameBytes is the largest frame size that every HTTP/2 endpoint must accept.
-const maxFrameBytes = 16 << 10
-
 // outputPool pools the buffers for writes in progress, so that an idle link needs none.
 var outputPool = sync.Pool{New: func() any { return new(Output) }}
 
@@ -47,12 +44,12 @@ func (o *Output) addHeader(h frames.Header) {
 // in parts costs its receiver no extra frames.
 func (o *Output) addData(stream uint32, data []byte) {
 	for len(data) > 0 {
-		if o.openFrame.Length == 0 || o.openFrame.Length == maxFrameBytes {
+		if o.openFrame.Length == 0 || o.openFrame.Length == frames.MaxFrameBytes {
 			o.openFrame = frames.Header{Type: frames.Data, Stream: stream}
 			o.bytes = o.openFrame.AppendTo(o.bytes)
 		}
 		start := len(o.bytes) - o.openFrame.Length - frames.HeaderBytes
-		n := min(len(data), maxFrameBytes-o.openFrame.Length)
+		n := min(len(data), frames.MaxFrameBytes-o.openFrame.Length)
 		o.openFrame.Length += n
 		o.openFrame.AppendTo(o.bytes[:start]) // Rewrite the frame's header in place, with the new length.
 		o.bytes, data = append(o.bytes, data[:n]...), data[n:]

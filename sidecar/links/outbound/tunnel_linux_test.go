@@ -35,7 +35,7 @@ func TestTunnelAcknowledgesAtOnce(t *testing.T) {
 			select {
 			case far := <-farEnds:
 				defer far.Close()
-				process.ExpectPromptAcks(t, node, far)
+				process.ExpectPromptAcks(t, node, far, []byte("x"))
 			case <-time.After(patience):
 				t.Fatal("the tunnel leads nowhere")
 			}

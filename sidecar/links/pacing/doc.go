@@ -6,14 +6,15 @@
 // Mbit/s the ping then waits 8 s. Small socket buffers would help only at some rates, and only on this
 // machine.
 //
-// So the package withholds the connection-level flow-control credit that each end gives the other, and
-// releases it at the network's pace: an end may be ahead by what it has delivered in the last second or
+// So the package withholds the connection-level flow-control credit that the hub gives a site, and
+// releases it at the network's pace: a site may be ahead by what it has delivered in the last second or
 // two. The rest of a message waits in its node, where pings overtake it. Say a site sends 3 MB:
 //
 //	network               the site is ahead by                           its ping waits
 //	2 Mbit/s              64 KB, and 250 to 500 KB after a second        2 s at most
 //	1 Gbit/s, 100 ms      64 KB, doubled in each round trip up to 1 MB   a round trip
 //
-// No end gets more credit than the other has given. All other frames pass unchanged and in order, so a
-// ping still shows that the far node is alive. The package queues nothing itself.
+// No site gets more credit than the hub has given. All other frames pass unchanged and in order, so a
+// ping still shows that the far node is alive. The package queues nothing itself. In the other
+// direction, pings overtake the messages in package outbox.
 package pacing

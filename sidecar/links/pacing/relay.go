@@ -10,32 +10,27 @@ import (
 )
 
 const (
-	// nodeWindow is the largest flow-control window that the local node gets. It limits the throughput
-	// on no network, since credit reaches a node on this machine at once. Credit cannot be taken back,
-	// so a larger window would only build a queue when a fast network slows down.
-	nodeWindow = 256 << 10
 	// readBytes is the size of a read from a fast sender, and slowReadBytes from any other. Slow reads
-	// are smaller because the receiver gets no window update while one read's bytes are written to it,
-	// which takes a second on 256 kbit/s.
+	// are smaller because no ping or window update gets to the site while one read's bytes are written
+	// to it, which takes a second on 256 kbit/s.
 	readBytes, slowReadBytes = 64 << 10, 32 << 10
 	// writeTimeout ends a connection of which one side has stopped reading. The nodes' keepalives end
 	// an idle one.
 	writeTimeout = time.Minute
 )
 
-// Relay copies bytes both ways between a remote HTTP/2 client and the server in a node, and paces both.
-// It returns when either has ended, and the caller must then close both. LimitUnsent should have been
-// called on the socket under remote. Each goroutine runs within runRecovering, which may recover its
-// panic.
+// Relay copies bytes both ways between a remote HTTP/2 client and the server in a node, and paces the
+// client. It returns when either has ended, and the caller must then close both. LimitUnsent should
+// have been called on the socket under remote. Each goroutine runs within runRecovering, which may
+// recover its panic.
 func Relay(remote, node net.Conn, runRecovering func(run func())) {
-	site, hub := newSide(remote, frames.MaxWindow), newSide(node, nodeWindow)
+	s := &site{conn: remote, window: newWindow(), creditDue: make(chan struct{}, 1), writeLock: make(chan struct{}, 1)}
 	done, ended := make(chan struct{}), make(chan struct{}, 1)
 	defer close(done)
 	for _, part := range []func(){
-		func() { site.copyTo(hub, windowUpdateFilter{frames: frames.NewClientScanner()}) },
-		func() { hub.copyTo(site, windowUpdateFilter{}) },
-		func() { site.windowUpdateLoop(done) },
-		func() { hub.windowUpdateLoop(done) },
+		func() { s.copyTo(node) },
+		func() { s.copyFrom(node) },
+		func() { s.windowUpdateLoop(done) },
 	} {
 		go runRecovering(func() {
 			defer sleep.Wake(ended)
@@ -45,10 +40,10 @@ func Relay(remote, node net.Conn, runRecovering func(run func())) {
 	<-ended
 }
 
-// side is one of the two connections that Relay copies between.
-type side struct {
+// site is the connection to the remote client.
+type site struct {
 	conn net.Conn
-	// window paces what this side sends. creditDue is signalled when the window may have flow-control
+	// window paces what the site sends. creditDue is signalled when the window may have flow-control
 	// credit to release.
 	window    *window
 	creditDue chan struct{}
@@ -60,68 +55,92 @@ type side struct {
 	atFrameBoundary bool
 }
 
-func newSide(conn net.Conn, limit int64) *side {
-	return &side{conn: conn, window: newWindow(limit), creditDue: make(chan struct{}, 1), writeLock: make(chan struct{}, 1)}
+// copyTo copies the site's bytes to the node. It returns when a read or a write fails.
+func (s *site) copyTo(node net.Conn) {
+	scanner, buffer := frames.NewClientScanner(), make([]byte, readBytes)
+	var recent deliveries
+	for {
+		n, err := s.conn.Read(buffer[:recent.readSize()])
+		if writeAll(node, buffer[:n]) != nil || err != nil {
+			return
+		}
+		recent.add(int64(n))
+		if s.window.recordDelivery(countData(&scanner, buffer[:n])) {
+			sleep.Wake(s.creditDue)
+		}
+	}
 }
 
-// copyTo copies this side's bytes to the other side, without the connection's window updates. It
-// returns when a read or a write fails.
-func (e *side) copyTo(other *side, updates windowUpdateFilter) {
+// countData returns how many of the next bytes use up flow-control credit.
+func countData(scanner *frames.Scanner, p []byte) (bytes int64) {
+	for len(p) > 0 {
+		var piece frames.Piece
+		piece, p = scanner.Next(p)
+		if isBehindHeader := piece.Part == frames.Payload || piece.Part == frames.Padding; isBehindHeader && piece.Type == frames.Data {
+			bytes += int64(len(piece.Bytes))
+		}
+	}
+	return bytes
+}
+
+// copyFrom copies the node's bytes to the site, without the connection's window updates. It returns
+// when a read or a write fails.
+func (s *site) copyFrom(node net.Conn) {
 	// The buffer has extra space in front, for the start of a frame that the filter has kept from the
 	// last read, and at the end, for inserting a window update.
 	buffer := make([]byte, updateBytes+readBytes, 2*updateBytes+readBytes)
+	var updates windowUpdateFilter
+	var recent deliveries
 	for {
-		size := slowReadBytes
-		if e.window.isSenderFast() {
-			size = readBytes
-		}
-		n, err := e.conn.Read(buffer[updateBytes:][:size])
+		n, err := node.Read(buffer[updateBytes:][:recent.readSize()])
 		c := updates.scan(buffer[:0], buffer[updateBytes:][:n])
-		other.window.withholdCredit(c.credit)
-		if other.write(c.bytes, c.lastFrameBoundary) != nil || err != nil {
+		s.window.withholdCredit(c.credit)
+		if s.write(c.bytes, c.lastFrameBoundary) != nil || err != nil {
 			return
 		}
-		if e.window.recordDelivery(c.dataBytes) {
-			sleep.Wake(e.creditDue)
-		}
+		recent.add(int64(n))
 	}
 }
 
-// write writes p to this side. If flow-control credit is due to it, a window update is inserted into p
+// write writes p to the site. If flow-control credit is due to it, a window update is inserted into p
 // at the offset boundary.
-func (e *side) write(p []byte, boundary int) error {
-	e.writeLock <- struct{}{}
-	defer func() { <-e.writeLock }()
+func (s *site) write(p []byte, boundary int) error {
+	s.writeLock <- struct{}{}
+	defer func() { <-s.writeLock }()
 	if len(p) > 0 || boundary != noBoundary {
-		e.atFrameBoundary = boundary == len(p)
-	} else if e.atFrameBoundary {
+		s.atFrameBoundary = boundary == len(p)
+	} else if s.atFrameBoundary {
 		boundary = 0
 	}
 	if boundary != noBoundary {
-		if credit := e.window.releaseDueCredit(); credit > 0 {
-			p = slices.Insert(p, boundary, windowUpdateFrame(credit)...)
+		if credit := s.window.releaseDueCredit(); credit > 0 {
+			p = slices.Insert(p, boundary, frames.AppendWindowUpdate(nil, 0, int(credit))...)
 		}
 	}
+	return writeAll(s.conn, p)
+}
+
+func writeAll(conn net.Conn, p []byte) error {
 	if len(p) == 0 {
 		return nil
 	}
-	if err := e.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+	if err := conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return err
 	}
-	_, err := e.conn.Write(p)
+	_, err := conn.Write(p)
 	return err
 }
 
-// windowUpdateLoop sends window updates to this side while nothing else is being written to it. The
-// goroutine that reads this side cannot send them: a node that cannot write may stop reading, and the
+// windowUpdateLoop sends window updates to the site while nothing else is being written to it. The
+// goroutine that reads the site cannot send them: a node that cannot write may stop reading, and the
 // two would deadlock.
-func (e *side) windowUpdateLoop(done <-chan struct{}) {
+func (s *site) windowUpdateLoop(done <-chan struct{}) {
 	for {
 		select {
 		case <-done:
 			return
-		case <-e.creditDue:
-			if e.write(nil, noBoundary) != nil {
+		case <-s.creditDue:
+			if s.write(nil, noBoundary) != nil {
 				return
 			}
 		}

@@ -187,15 +187,14 @@ func ask(t *testing.T, site *http.ClientConn, path string, send, expect int) {
 func TestPingsOvertakeALargeMessageOnASlowNetwork(t *testing.T) {
 	const message, pingTimeout = 3_500_000, 5 * time.Second
 	for _, rate := range []int{512 * kbit, 1 * mbit, 2 * mbit} {
-		for _, x := range []transfer{{up: message}, {down: message}} {
-			t.Run(fmt.Sprintf("%+v at %d kbit", x, rate/kbit), func(t *testing.T) {
-				alone, behindAll := x.over(t, rate, 50*time.Millisecond, copyBothWays)
-				took, longest := x.over(t, rate, 50*time.Millisecond, paced)
-				if longest > pingTimeout*3/4 || longest > behindAll*2/3 || took > alone*21/20 {
-					t.Errorf("a ping waits %v and the message takes %v; without pacing, %v and %v", longest, took, behindAll, alone)
-				}
-			})
-		}
+		t.Run(fmt.Sprintf("%d kbit", rate/kbit), func(t *testing.T) {
+			x := transfer{up: message}
+			alone, behindAll := x.over(t, rate, 50*time.Millisecond, copyBothWays)
+			took, longest := x.over(t, rate, 50*time.Millisecond, paced)
+			if longest > pingTimeout*3/4 || longest > behindAll*2/3 || took > alone*21/20 {
+				t.Errorf("a ping waits %v and the message takes %v; without pacing, %v and %v", longest, took, behindAll, alone)
+			}
+		})
 	}
 }
 

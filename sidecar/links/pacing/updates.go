@@ -11,15 +11,10 @@ const (
 	// updateHeader is the frame header of a connection-level WINDOW_UPDATE.
 	updateHeader = "\x00\x00\x04\x08\x00\x00\x00\x00\x00"
 	// updateBytes is the length of a WINDOW_UPDATE frame.
-	updateBytes = frames.HeaderBytes + 4
+	updateBytes = frames.HeaderBytes + frames.IncrementBytes
 )
 
-// windowUpdateFrame returns a connection-level WINDOW_UPDATE frame for credit bytes.
-func windowUpdateFrame(credit int64) []byte {
-	return binary.BigEndian.AppendUint32([]byte(updateHeader), uint32(credit))
-}
-
-// windowUpdateFilter removes the connection-level WINDOW_UPDATE frames from what one side writes.
+// windowUpdateFilter removes the connection-level WINDOW_UPDATE frames from what the node writes.
 type windowUpdateFilter struct {
 	frames frames.Scanner
 	// buffered is the beginning of a frame, for as long as it may be a window update.
@@ -35,8 +30,6 @@ type filteredRead struct {
 	// bytes is the data to forward, without the window updates. credit is the sum of their increments.
 	bytes  []byte
 	credit int64
-	// dataBytes counts the bytes of DATA frames, which use up flow-control credit.
-	dataBytes int64
 	// lastFrameBoundary is the last offset in bytes at which a frame can be inserted, or noBoundary.
 	lastFrameBoundary int
 }
@@ -50,7 +43,7 @@ func (s *windowUpdateFilter) scan(out, in []byte) filteredRead {
 	for len(in) > 0 {
 		var piece frames.Piece
 		piece, in = s.frames.Next(in)
-		if s.passesCurrentFrame || piece.Part == frames.Preface {
+		if s.passesCurrentFrame {
 			s.forwardBytes(&c, piece, piece.Bytes)
 		} else {
 			s.bufferPiece(&c, piece)
@@ -81,8 +74,5 @@ func (s *windowUpdateFilter) forwardBytes(c *filteredRead, piece frames.Piece, b
 	c.bytes, s.passesCurrentFrame = append(c.bytes, bytes...), !piece.EndsFrame
 	if piece.BeginsFrame {
 		s.inHeaderBlock = piece.NeedsContinuation()
-	}
-	if isBehindHeader := piece.Part == frames.Payload || piece.Part == frames.Padding; isBehindHeader && piece.Type == frames.Data {
-		c.dataBytes += int64(len(piece.Bytes))
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/net/http2"
+
+	"github.com/slim-cp/slim-cp/internal/network/frames"
 )
 
 // sample returns some frames, the same without the connection's updates, and the gaps in the latter.
@@ -28,7 +30,7 @@ func sample() (all, kept []byte, gaps []int) {
 	add(true, false, framer.WriteContinuation(1, false, []byte("cd")))
 	add(true, true, framer.WriteContinuation(1, true, nil))
 	add(true, true, framer.WriteWindowUpdate(1, 50))
-	add(true, true, framer.WriteData(1, false, windowUpdateFrame(7)))
+	add(true, true, framer.WriteData(1, false, frames.AppendWindowUpdate(nil, 0, 7)))
 	add(true, true, framer.WriteDataPadded(1, false, []byte("x"), []byte{0, 0}))
 	add(false, true, framer.WriteWindowUpdate(0, 200))
 	add(true, true, framer.WritePing(false, [8]byte{}))
@@ -38,17 +40,20 @@ func sample() (all, kept []byte, gaps []int) {
 func TestFramesPassHoweverTheyAreCut(t *testing.T) {
 	all, kept, gaps := sample()
 	for size := 1; size <= len(all); size++ {
-		var frames windowUpdateFilter
+		var filter windowUpdateFilter
+		var scanner frames.Scanner
 		var sum filteredRead
+		var dataBytes int64
 		for read := range slices.Chunk(all, size) {
 			buffer := append(make([]byte, updateBytes), read...)
-			c := frames.scan(buffer[:0], buffer[updateBytes:])
+			dataBytes += countData(&scanner, read)
+			c := filter.scan(buffer[:0], buffer[updateBytes:])
 			if at := len(sum.bytes) + c.lastFrameBoundary; c.lastFrameBoundary != noBoundary && at > 0 && !slices.Contains(gaps, at) {
 				t.Errorf("reads of %d: a frame would be put in at %d, and there are gaps at %v", size, at, gaps)
 			}
-			sum = filteredRead{append(sum.bytes, c.bytes...), sum.credit + c.credit, sum.dataBytes + c.dataBytes, len(sum.bytes) + c.lastFrameBoundary}
+			sum = filteredRead{append(sum.bytes, c.bytes...), sum.credit + c.credit, len(sum.bytes) + c.lastFrameBoundary}
 		}
-		if !bytes.Equal(sum.bytes, kept) || sum.credit != 1200 || sum.dataBytes != updateBytes+4 || sum.lastFrameBoundary != len(kept) {
+		if !bytes.Equal(sum.bytes, kept) || sum.credit != 1200 || dataBytes != updateBytes+4 || sum.lastFrameBoundary != len(kept) {
 			t.Errorf("reads of %d: got %+v, want the bytes %v", size, sum, kept)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // A node ends a connection on which it gets more data than it has given credit for.
 func TestNoEndGetsMoreCreditThanTheOtherHasGiven(t *testing.T) {
 	const given = 1000
-	w := newWindow(frames.MaxWindow)
+	w := newWindow()
 	w.recordDelivery(initialWindow)
 	w.withholdCredit(given)
 	if first, second := w.releaseDueCredit(), w.releaseDueCredit(); first != given || second != 0 {
@@ -22,7 +22,7 @@ func TestNoEndGetsMoreCreditThanTheOtherHasGiven(t *testing.T) {
 // The line may have become slow meanwhile.
 func TestWindowIsSmallAgainAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWindow(frames.MaxWindow)
+		w := newWindow()
 		w.withholdCredit(frames.MaxWindow)
 		w.recordDelivery(initialWindow)
 		for range 4 {

@@ -22,7 +22,7 @@ func TestNeighbourThatOnlyListensIsNotSilent(t *testing.T) {
 	must.Succeed(t, err)
 	defer socket.Close()
 	m := NewMeter(hclog.NewNullLogger())
-	counted, end := m.Track(socket, socket, "rome")
+	counted, end := m.Track(socket, socket, "rome", emptyOutbox)
 	defer end()
 
 	for _, isFed := range []bool{false, true, false} {

@@ -5,13 +5,16 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/slim-cp/slim-cp/sidecar/links/outbox"
 )
 
 // conn is a neighbour's connection above TLS, whose traffic is counted. One goroutine reads it, and one
 // at a time writes.
 type conn struct {
 	net.Conn
-	socket net.Conn
+	socket      net.Conn
+	outboxState func() outbox.State
 	// writing is true while a write is in progress.
 	writing atomic.Bool
 
@@ -60,10 +63,9 @@ func (c *conn) wasAliveWithin(limit time.Duration) bool {
 func (c *conn) addToSample(l *neighbourSample) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for dir := range l.flows {
-		flow := &l.flows[dir]
-		flow.totals.add(c.tracker.directions[dir].totals)
-		flow.lowOnCredit = flow.lowOnCredit || c.tracker.isLowOnCredit(direction(dir))
+	for dir := range l.totals {
+		l.totals[dir].add(c.tracker.directions[dir].totals)
 	}
-	l.flows[sent].writeBlocked = l.flows[sent].writeBlocked || c.writing.Load()
+	l.isStarved = l.isStarved || c.tracker.isLowOnCredit(received)
+	l.outbox.Add(c.outboxState())
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar/links/outbox"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // totalsLifetime is how long a neighbour's totals are kept after its last connection has ended.
@@ -33,14 +35,17 @@ type neighbour struct {
 	endedConnTotals neighbourSample
 	// history is empty while there is no connection.
 	history sampleHistory
+	drops   recentDrops
+	// stalls says, by direction, whether the log has the start of a stall and not its end.
+	stalls [2]bool
 }
 
 // NewMeter returns a meter without connections.
 func NewMeter(log hclog.Logger) *Meter { return &Meter{log: log, neighbours: map[string]*neighbour{}} }
 
 // Track wraps a neighbour's TLS connection, so that its traffic is counted. socket is the connection
-// below TLS. The caller calls end once, when the connection has ended.
-func (m *Meter) Track(secured, socket net.Conn, group string) (counted net.Conn, end func()) {
+// below TLS, and outboxState describes the link's outbox. The caller calls end once, when it has closed that outbox.
+func (m *Meter) Track(secured, socket net.Conn, group string, outboxState func() outbox.State) (counted net.Conn, end func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.neighbours[group]
@@ -51,7 +56,7 @@ func (m *Meter) Track(secured, socket net.Conn, group string) (counted net.Conn,
 	if len(n.conns) == 0 {
 		n.history.add(n.takeSample())
 	}
-	c := &conn{Conn: secured, socket: socket, tracker: newConnTracker(), receivedAt: time.Now()}
+	c := &conn{Conn: secured, socket: socket, outboxState: outboxState, tracker: newConnTracker(), receivedAt: time.Now()}
 	n.conns = append(n.conns, c)
 	if m.openConns++; m.openConns == 1 {
 		m.idle = make(chan struct{})
@@ -66,11 +71,14 @@ func (m *Meter) untrack(group string, c *conn) {
 	n := m.neighbours[group]
 	c.addToSample(&n.endedConnTotals)
 	n.endedConnTotals.at = time.Now()
+	if lost := c.outboxState().Lost; lost > 0 {
+		m.log.Warn("messages that waited for a group are lost with its connection", "group", group, "messages", lost)
+	}
 	if n.conns = slices.DeleteFunc(n.conns, func(other *conn) bool { return other == c }); len(n.conns) == 0 {
-		if slices.Contains(n.history.congestion[:], slimcppb.Congestion_CONGESTION_NOT_TAKEN) {
+		if n.stalls[received] || n.stalls[sent] {
 			m.log.Info("the stall of a group has ended with its connection", "group", group)
 		}
-		n.history = sampleHistory{}
+		n.history, n.stalls = sampleHistory{}, [2]bool{}
 	}
 	if m.openConns--; m.openConns == 0 {
 		close(m.idle)
@@ -93,9 +101,9 @@ func (m *Meter) sampleAll() {
 	defer m.mu.Unlock()
 	for group, n := range m.neighbours {
 		if len(n.conns) > 0 {
-			before := n.history.congestion
 			n.history.add(n.takeSample())
-			m.logStallChanges(group, before, n.history.congestion)
+			m.logStallChanges(group, n)
+			m.recordDrops(group, n)
 		} else if time.Since(n.endedConnTotals.at) > totalsLifetime {
 			delete(m.neighbours, group)
 		}
@@ -103,10 +111,8 @@ func (m *Meter) sampleAll() {
 }
 
 func (n *neighbour) takeSample() neighbourSample {
-	l := neighbourSample{at: time.Now()}
-	for dir := range l.flows {
-		l.flows[dir].totals = n.endedConnTotals.flows[dir].totals
-	}
+	l := neighbourSample{at: time.Now(), totals: n.endedConnTotals.totals}
+	l.outbox.Dropped = n.endedConnTotals.outbox.Dropped
 	for _, c := range n.conns {
 		c.addToSample(&l)
 	}
@@ -114,18 +120,28 @@ func (n *neighbour) takeSample() neighbourSample {
 }
 
 // logStallChanges logs the start and end of a stall, so that it is visible even at a hub that reaches no replica.
-func (m *Meter) logStallChanges(group string, before, now [2]slimcppb.Congestion) {
-	const notTaken = slimcppb.Congestion_CONGESTION_NOT_TAKEN
+func (m *Meter) logStallChanges(group string, n *neighbour) {
+	before, waiting := n.stalls, n.history.latest().outbox
+	n.stalls[received] = n.history.congestion[received] == slimcppb.Congestion_CONGESTION_NOT_TAKEN
+	n.stalls[sent] = waiting.Wait >= note.LongWait || before[sent] && waiting.Messages > 0
 	for dir, words := range [...]struct{ begins, ends string }{
 		received: {"the messages of a group wait, since the node does not take them", "the node takes the messages of a group again"},
 		sent:     {"a group does not take its messages", "a group takes its messages again"},
 	} {
-		switch was, is := before[dir] == notTaken, now[dir] == notTaken; {
+		switch was, is := before[dir], n.stalls[dir]; {
 		case is && !was:
 			m.log.Warn(words.begins, "group", group)
 		case was && !is:
 			m.log.Info(words.ends, "group", group)
 		}
+	}
+}
+
+// recordDrops notes the drops of the latest sample, and logs the first after a quiet time.
+func (m *Meter) recordDrops(group string, n *neighbour) {
+	wasQuiet := n.drops.count() == 0
+	if n.drops.record(n.history.latest().outbox.Dropped); wasQuiet && n.drops.count() > 0 {
+		m.log.Warn("dropping messages for a group, since its outbox is full", "group", group)
 	}
 }
 
@@ -136,12 +152,20 @@ func (m *Meter) Report() *slimcppb.TrafficReport {
 	report := &slimcppb.TrafficReport{}
 	for _, group := range slices.Sorted(maps.Keys(m.neighbours)) {
 		if n := m.neighbours[group]; len(n.conns) > 0 {
-			report.Neighbours = append(report.Neighbours, &slimcppb.NeighbourTraffic{
-				Group: group, Received: n.history.flow(received), Sent: n.history.flow(sent),
-			})
+			traffic := &slimcppb.NeighbourTraffic{Group: group, Received: n.history.flow(received), Sent: n.history.flow(sent)}
+			traffic.Sent.Outbox = n.outboxReport()
+			report.Neighbours = append(report.Neighbours, traffic)
 		}
 	}
 	return report
+}
+
+func (n *neighbour) outboxReport() *slimcppb.Outbox {
+	state := n.history.latest().outbox
+	return &slimcppb.Outbox{
+		Messages: uint64(state.Messages), Bytes: uint64(state.Bytes), WaitSeconds: uint32(state.Wait / time.Second),
+		HasRoom: !state.HoldsBack, DroppedMessages: state.Dropped, RecentlyDropped: n.drops.count(),
+	}
 }
 
 // IsMostlySilent reports whether more than half of the connected neighbours have shown no sign of life

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/internal/network/frames"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
 // direction is the direction of traffic, as seen by the sidecar's node.
@@ -17,16 +18,8 @@ const (
 
 func (d direction) reverse() direction { return sent - d }
 
-const (
-	// maxStreams bounds the streams of a connection that are tracked at one time. A link has one.
-	maxStreams = 8
-	// prefixBytes is the length of the prefix of a gRPC message: a compression flag, and then the length.
-	prefixBytes = 5
-	// These are the sizes of one entry of a SETTINGS frame, and of a WINDOW_UPDATE's increment (RFC
-	// 9113, sections 6.5.1 and 6.9).
-	settingBytes, incrementBytes = 6, 4
-	settingInitialWindow         = 0x4
-)
+// maxStreams bounds the streams of a connection that are tracked at one time. A link has one.
+const maxStreams = 8
 
 // lowCreditEighths is, by direction, how many eighths of its flow-control window a sender must have
 // used up to count as low on credit.
@@ -75,11 +68,7 @@ type stream struct {
 type halfStream struct {
 	// outstandingBytes counts the sent bytes for which the receiver has not returned credit.
 	outstandingBytes int64
-	// prefix collects the next message's gRPC prefix; its first prefixFilled bytes have arrived.
-	prefix       [prefixBytes]byte
-	prefixFilled int
-	// messageBytesLeft counts the remaining bytes of the current message.
-	messageBytesLeft int64
+	boundaries       messages.Boundaries
 	// messageStart is the beginning of the current or the last message.
 	messageStart []byte
 	// transitBytes counts the bytes of messages between other groups, for Transit.Bytes.
@@ -128,12 +117,12 @@ func (e *connTracker) observePayload(dir direction, piece frames.Piece) {
 	case piece.Type == frames.Data && s != nil:
 		own.totals.add(s.halves[dir].countMessages(piece.Bytes, e.ownServices))
 	case piece.Type == frames.WindowUpdate && s != nil:
-		own.splitFields(piece.Bytes, incrementBytes, func(increment []byte) {
+		own.splitFields(piece.Bytes, frames.IncrementBytes, func(increment []byte) {
 			s.halves[dir.reverse()].outstandingBytes -= int64(binary.BigEndian.Uint32(increment) & frames.MaxWindow)
 		})
 	case piece.Type == frames.Settings:
-		own.splitFields(piece.Bytes, settingBytes, func(setting []byte) {
-			if binary.BigEndian.Uint16(setting) == settingInitialWindow {
+		own.splitFields(piece.Bytes, frames.SettingBytes, func(setting []byte) {
+			if binary.BigEndian.Uint16(setting) == frames.SettingInitialWindow {
 				e.directions[dir.reverse()].initialStreamWindow = int64(binary.BigEndian.Uint32(setting[2:]))
 			}
 		})
@@ -173,22 +162,15 @@ func (s *directionState) splitFields(p []byte, size int, handle func(field []byt
 // countMessages scans the next bytes of a stream, and returns the messages and bytes that they add.
 func (h *halfStream) countMessages(p []byte, own Services) (passed totals) {
 	for len(p) > 0 {
-		if h.messageBytesLeft > 0 {
-			n := min(h.messageBytesLeft, int64(len(p)))
-			h.messageStart = append(h.messageStart, p[:min(int(n), headBytes-len(h.messageStart))]...)
-			if isTransit(h.messageStart, own) {
-				h.transitBytes += uint64(n)
-			}
-			h.messageBytesLeft, p = h.messageBytesLeft-n, p[n:]
-			passed.bytes += uint64(n)
-		} else {
-			n := copy(h.prefix[h.prefixFilled:], p)
-			if h.prefixFilled, p = h.prefixFilled+n, p[n:]; h.prefixFilled < prefixBytes {
-				break
-			}
-			h.prefixFilled, h.messageBytesLeft, h.messageStart = 0, int64(binary.BigEndian.Uint32(h.prefix[1:])), h.messageStart[:0]
+		var part messages.Part
+		if part, p = h.boundaries.Next(p); part.Begins {
+			h.messageStart = h.messageStart[:0]
 		}
-		if h.messageBytesLeft == 0 {
+		h.messageStart = append(h.messageStart, part.Body[:min(len(part.Body), headBytes-len(h.messageStart))]...)
+		if isTransit(h.messageStart, own) {
+			h.transitBytes += uint64(len(part.Body))
+		}
+		if passed.bytes += uint64(len(part.Body)); part.Ends {
 			passed.messages++
 		}
 	}

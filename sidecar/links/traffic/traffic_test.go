@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,7 +15,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/net/http2"
 
+	"github.com/slim-cp/slim-cp/internal/network/frames"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
+	"github.com/slim-cp/slim-cp/sidecar/links/outbox"
 )
 
 const (
@@ -115,18 +119,11 @@ func TestCallOutlastsTheClientsEndAndEndsWithTheServersTrailers(t *testing.T) {
 type tape struct {
 	net.Conn
 	in, out bytes.Buffer
-	// wait is how long a write takes.
-	wait time.Duration
 }
 
 func (c *tape) Read(p []byte) (int, error) { return c.in.Read(p) }
 
-func (c *tape) Write(p []byte) (int, error) {
-	if c.wait > 0 {
-		<-time.After(c.wait)
-	}
-	return c.out.Write(p)
-}
+func (c *tape) Write(p []byte) (int, error) { return c.out.Write(p) }
 
 func FuzzMeterPassesAllAndStaysBounded(f *testing.F) {
 	f.Add(sample(), slices.Concat(settings(hubWindow), update(1, 9), data(3, message(2))), uint8(6))
@@ -154,7 +151,7 @@ func FuzzMeterPassesAllAndStaysBounded(f *testing.F) {
 			t.Error("the bytes have changed")
 		}
 		for way, cut := range c.tracker.directions {
-			if cut.totals != whole.directions[way].totals || len(cut.partialField) >= settingBytes || len(c.tracker.streams) > maxStreams {
+			if cut.totals != whole.directions[way].totals || len(cut.partialField) >= frames.SettingBytes || len(c.tracker.streams) > maxStreams {
 				t.Errorf("cut: %+v, whole: %+v", cut, whole.directions[way])
 			}
 		}
@@ -168,6 +165,7 @@ type link struct {
 	line    *tape
 	counted net.Conn
 	end     func()
+	outbox  atomic.Pointer[outbox.State]
 	// credit is what each sender has, and queued what its receiver has got and not taken.
 	credit, queued, taken [2]int
 	// rest is what is left of each sender's present message.
@@ -187,7 +185,8 @@ func withLink(t *testing.T, play func(*testing.T, *link)) {
 
 func (l *link) connect() {
 	l.line, l.credit = &tape{}, [2]int{received: hubWindow, sent: siteWindow}
-	l.counted, l.end = l.Track(l.line, nil, "rome")
+	l.outbox.Store(&outbox.State{})
+	l.counted, l.end = l.Track(l.line, nil, "rome", func() outbox.State { return *l.outbox.Load() })
 	l.pass(received, slices.Concat([]byte(http2.ClientPreface), settings(siteWindow), opening(1)))
 	l.pass(sent, settings(hubWindow))
 }
@@ -220,7 +219,7 @@ func (l *link) run(x load, duration time.Duration) {
 		}
 		for left := min(x.offered/steps, l.credit[x.way]); left > 0; {
 			if len(l.rest[x.way]) == 0 {
-				l.rest[x.way] = message(x.size - prefixBytes)
+				l.rest[x.way] = message(x.size - messages.PrefixBytes)
 			}
 			n := min(left, len(l.rest[x.way]))
 			l.pass(x.way, data(1, l.rest[x.way][:n]))
@@ -242,11 +241,6 @@ func TestCongestionIsAWaitOfSeconds(t *testing.T) {
 		load
 		want slimcppb.Congestion
 	}{
-		"a hung site":                        {load{sent, 8 * kB, 400 * kB, 0}, notTaken},
-		"a site that reads slowly":           {load{sent, 8 * kB, 900 * kB, 100 * kB}, notTaken},
-		"a site that keeps up":               {load{sent, 8 * kB, 100 * kB, MB}, flows},
-		"a site at full speed":               {load{sent, 8 * kB, 4 * MB, MB}, saturated},
-		"large messages on a long line":      {load{sent, 4 * MB, 4 * MB, MB}, saturated},
 		"a hub that takes nothing":           {load{received, 8 * kB, 200 * kB, 0}, notTaken},
 		"a hub behind a slow line":           {load{received, kB, MB, 250 * kB}, notTaken},
 		"large messages that queue for long": {load{received, 64 * kB, 5 * MB, 1250 * kB}, notTaken},
@@ -292,26 +286,21 @@ func TestStallOutlastsAShortRespiteAndEndsSoonAfterItsCause(t *testing.T) {
 }
 
 func TestCreditThatAHealthyLinkLeavesOpenIsNoStall(t *testing.T) {
-	for way, owed := range map[direction]int{
-		received: hubWindow/3 + hubWindow/4,   // The node has not yet returned a third, and pacing delays a quarter.
-		sent:     siteWindow/3 + siteWindow/2, // Half a window is under way on the line.
-	} {
-		withLink(t, func(t *testing.T, l *link) {
-			l.pass(way, data(1, message(owed)))
-			<-time.After(15 * time.Second)
-			if got := l.flow(way).GetCongestion(); got != flows {
-				t.Errorf("with %d bytes open: %v", owed, got)
-			}
-		})
-	}
+	withLink(t, func(t *testing.T, l *link) {
+		l.pass(received, data(1, message(hubWindow/3+hubWindow/4))) // The node has not yet returned a third, and pacing delays a quarter.
+		<-time.After(15 * time.Second)
+		if got := l.flow(received).GetCongestion(); got != flows {
+			t.Errorf("got %v", got)
+		}
+	})
 }
 
 func TestIdleConnectionOfTheSameGroupHidesNoStall(t *testing.T) {
 	withLink(t, func(t *testing.T, l *link) {
-		_, endIdle := l.Track(&tape{}, nil, "rome")
+		_, endIdle := l.Track(&tape{}, nil, "rome", emptyOutbox)
 		defer endIdle()
-		l.run(load{sent, 8000, 400_000, 0}, 15*time.Second)
-		if got := l.flow(sent).GetCongestion(); got != notTaken {
+		l.run(load{received, 8000, 400_000, 0}, 15*time.Second)
+		if got := l.flow(received).GetCongestion(); got != notTaken {
 			t.Errorf("got %v", got)
 		}
 	})
@@ -319,35 +308,15 @@ func TestIdleConnectionOfTheSameGroupHidesNoStall(t *testing.T) {
 
 func TestStallEndsWithItsConnection(t *testing.T) {
 	withLink(t, func(t *testing.T, l *link) {
-		l.run(load{sent, 8000, 400_000, 0}, 15*time.Second)
-		before := l.flow(sent).GetCongestion()
+		l.run(load{received, 8000, 400_000, 0}, 15*time.Second)
+		before := l.flow(received).GetCongestion()
 		l.end()
 		l.connect()
-		if got := l.flow(sent).GetCongestion(); before != notTaken || got != flows {
+		if got := l.flow(received).GetCongestion(); before != notTaken || got != flows {
 			t.Errorf("the old connection has %v, and the new one %v", before, got)
 		}
 		if log := l.log.String(); strings.Count(log, "\n") != 2 || !strings.HasSuffix(log, "has ended with its connection: group=rome\n") {
 			t.Errorf("the log is:\n%s", log)
-		}
-	})
-}
-
-func TestShortWaitForTheNetworkIsNoSaturation(t *testing.T) {
-	withLink(t, func(t *testing.T, l *link) {
-		l.line.wait = 3 * time.Second
-		l.pass(sent, data(1, message(1000)))
-		if got := l.flow(sent).GetCongestion(); got != flows {
-			t.Errorf("got %v", got)
-		}
-	})
-}
-
-func TestBlockedWritesAreNoStall(t *testing.T) {
-	withLink(t, func(t *testing.T, l *link) {
-		l.line.wait = 2 * time.Second
-		l.run(load{sent, 4 << 20, 250_000, 1 << 20}, 15*time.Second)
-		if got := l.flow(sent).GetCongestion(); got != saturated || l.log.Len() > 0 {
-			t.Errorf("got %v, and the log %q", got, &l.log)
 		}
 	})
 }
@@ -362,7 +331,7 @@ func TestRatesAreOfTheLastTenSecondsAndTotalsOutlastAConnection(t *testing.T) {
 		if got := l.flow(received); got.GetMessages() != 600 || got.GetBytes() != 600_000 || got.GetMessagesPerSecond() != 0 {
 			t.Errorf("afterwards: %v", got)
 		}
-		_, endOther := l.Track(&tape{}, nil, "sofia")
+		_, endOther := l.Track(&tape{}, nil, "sofia", emptyOutbox)
 		defer endOther()
 		for away, want := range []uint64{600, 0} {
 			l.end()

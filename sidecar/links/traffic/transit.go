@@ -1,6 +1,9 @@
 package traffic
 
-import "github.com/slim-cp/slim-cp/sidecar/links/messages"
+import (
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
+	"github.com/slim-cp/slim-cp/sidecar/links/outbox"
+)
 
 // A stopping hub waits for the messages that are in transit through it, but not for those of its own
 // applications, which never cease (protocol B2). Only the names distinguish the two.
@@ -21,6 +24,8 @@ type Transit struct {
 	// HasQueuedMessages is true if a message between other groups has passed only in part, or if the
 	// last message was such a message and the connection has backpressure.
 	HasQueuedMessages bool
+	// Outbox is what waits for the neighbour, whoever has sent it.
+	Outbox outbox.State
 }
 
 // Transit returns, for each connected neighbour, the traffic that the node relays between other groups.
@@ -41,12 +46,13 @@ func (m *Meter) Transit(own Services) map[string]Transit {
 func (c *conn) addTransit(sum Transit, own Services) Transit {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	sum.Outbox.Add(c.outboxState())
 	e := c.tracker
 	e.ownServices = own
 	for _, s := range e.streams {
 		for _, dir := range []direction{received, sent} {
 			h := &s.halves[dir]
-			isBackpressured := h.messageBytesLeft > 0 || e.isLowOnCredit(dir) || dir == sent && c.writing.Load()
+			isBackpressured := h.boundaries.InMessage() || e.isLowOnCredit(dir) || dir == sent && c.writing.Load()
 			sum.Bytes, sum.HasQueuedMessages = sum.Bytes+h.transitBytes, sum.HasQueuedMessages || isBackpressured && isTransit(h.messageStart, own)
 		}
 	}

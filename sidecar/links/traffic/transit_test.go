@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 	"github.com/slim-cp/slim-cp/sidecar/ping/wire"
 )
 
@@ -32,7 +33,7 @@ func publication(from, to uint64) []byte {
 func connect(t *testing.T, m *Meter, group string) (net.Conn, func([]byte)) {
 	t.Helper()
 	line := &tape{}
-	counted, end := m.Track(line, nil, group)
+	counted, end := m.Track(line, nil, group, emptyOutbox)
 	t.Cleanup(end)
 	send := func(p []byte) {
 		line.in.Write(p)
@@ -45,7 +46,7 @@ func connect(t *testing.T, m *Meter, group string) (net.Conn, func([]byte)) {
 func TestTransitLeavesOutTheNodesOwnMessages(t *testing.T) {
 	const hub, berlin, rome = 1, 2, 3
 	own := Services{{7, 8, hub}: true}
-	for ends, want := range map[[2]uint64]Transit{{berlin, rome}: {3000, true}, {hub, rome}: {}, {rome, hub}: {}} {
+	for ends, want := range map[[2]uint64]Transit{{berlin, rome}: {Bytes: 3000, HasQueuedMessages: true}, {hub, rome}: {}, {rome, hub}: {}} {
 		for _, way := range []direction{received, sent} {
 			m := NewMeter(hclog.NewNullLogger())
 			counted, pass := connect(t, m, "rome")
@@ -99,7 +100,7 @@ func TestTransitIsQueuedBetweenMessagesWhileCreditIsLacking(t *testing.T) {
 }
 
 func TestANameThatIsCutShortIsNoTransit(t *testing.T) {
-	head := publication(2, 3)[prefixBytes:]
+	head := publication(2, 3)[messages.PrefixBytes:]
 	for size := range 20 {
 		if isTransit(slices.Clip(head[:size]), Services{}) {
 			t.Errorf("the first %d bytes count as transit", size)

@@ -13,15 +13,15 @@ import (
 // ExpectPromptAcks fails the test unless the relay between two connections acknowledges each message before
 // it passes the message on. The connections are TCP or TLS, on loopback. They take turns, since that makes
 // Linux delay its acknowledgements.
-func ExpectPromptAcks(t testing.TB, a, b net.Conn) {
+func ExpectPromptAcks(t testing.TB, a, b net.Conn, message []byte) {
 	t.Helper()
 	const turns = 100
 	unacknowledged := map[net.Conn]int{}
 	for range 2 * turns {
 		_ = b.SetReadDeadline(time.Now().Add(10 * time.Second)) // If this fails, the read fails too.
-		_, err := a.Write([]byte("x"))
+		_, err := a.Write(message)
 		if err == nil {
-			_, err = io.ReadFull(b, make([]byte, 1))
+			_, err = io.ReadFull(b, make([]byte, len(message)))
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -106,3 +106,13 @@ Takes the root, and the live Deployment, which is empty for a new site and when 
 {{- fail (printf "the key %+q has an invisible character: type the line again, or save joined files without a byte order mark" (trimAll `{,":` .)) }}
 {{- end }}
 {{- end }}
+
+{{/* The sidecar's resources. One that accepts links has outboxes, which keep within a limit by themselves. */}}
+{{- define "slim-site.sidecarResources" -}}
+{{- $resources := deepCopy (.Values.sidecar.resources | default dict) }}
+{{- if and $resources.requests (not (hasKey $resources.requests "memory")) }}
+{{- $hasOutboxes := and .Values.links.externalEndpoint (not .Values.links.certificateSecret) }}
+{{- $_ := set $resources.requests "memory" (ternary "320Mi" "64Mi" (and (not (not $hasOutboxes)) (not ($resources.limits).memory))) }}
+{{- end }}
+{{- toJson $resources }}
+{{- end }}

@@ -97,7 +97,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 30
           terminationMessagePolicy: FallbackToLogsOnError
-          resources: {{ toJson .Values.sidecar.resources }}
+          resources: {{ include "slim-site.sidecarResources" . }}
           securityContext: {{ toJson .Values.securityContext }}
           volumeMounts:
             - {name: sidecar-settings, mountPath: /etc/slim-cp-sidecar, readOnly: true}

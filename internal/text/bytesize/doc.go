@@ -1,0 +1,2 @@
+// Package bytesize formats a number of bytes for people.
+package bytesize

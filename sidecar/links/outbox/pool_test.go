@@ -1,0 +1,85 @@
+package outbox
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestBoundFollowsTheMemoryLimit(t *testing.T) {
+	for limit, want := range map[int64]int{0: 256 << 20, 128 << 20: 32 << 20, 8 << 30: 256 << 20} {
+		if got := NewPool(limit).Totals().Bound; got != want {
+			t.Errorf("under a limit of %d the bound is %d, want %d", limit, got, want)
+		}
+	}
+}
+
+func TestFullPoolDropsOnlyFromItsLargestOutboxes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := NewPool(64 << 20)
+		hung := func() *link {
+			l := open(t, pool, 64*kB)
+			l.setHanging(true)
+			return l
+		}
+		early, late, modest, healthy := hung(), hung(), hung(), open(t, pool, siteWindow)
+		early.pour(bulk, 400, 50*kB, MB)
+		waited := max(late.pour(bulk, 400, 50*kB, MB), modest.pour(bulk, 40, 50*kB, MB), healthy.pour(bulk, 5, 4*MB, 100*MB))
+		first, second, totals := early.State(), late.State(), pool.Totals()
+		if waited > 0 || totals.Memory > totals.Bound || min(first.Bytes, second.Bytes) < 5*MB || totals.Dropped != first.Dropped+second.Dropped {
+			t.Errorf("a node has waited %v; the outboxes have %+v and %+v, and the pool %+v", waited, first, second, totals)
+		}
+		for l, loses := range map[*link]bool{early: true, late: true, modest: false, healthy: false} {
+			if missing := l.missing(); loses != (len(missing) > 0) {
+				t.Errorf("a site that may lose messages (%t) lacks %v", loses, missing)
+			}
+		}
+	})
+}
+
+func TestFastSitesInAFullPoolWaitAndPushNothingOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := NewPool(32 << 20)
+		hung := open(t, pool, 64*kB)
+		hung.setHanging(true)
+		hung.pour(bulk, 10, 50*kB, 50*kB)
+		links := []*link{hung}
+		var senders sync.WaitGroup
+		for range 5 {
+			l := open(t, pool, siteWindow)
+			l.with(func() { l.lineRate = MB })
+			links = append(links, l)
+			senders.Go(func() {
+				for range 100 {
+					if l.send(bulk, 60*kB); pool.Totals().Memory > pool.Totals().Bound {
+						t.Errorf("the pool has %+v", pool.Totals())
+					}
+				}
+			})
+		}
+		senders.Wait()
+		for _, l := range links {
+			if missing := l.missing(); len(missing) > 0 {
+				t.Errorf("missing: %v", missing)
+			}
+		}
+	})
+}
+
+func TestTinyMessagesInManySessionsKeepTheBound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := NewPool(8 << 20)
+		l := open(t, pool, 1)
+		l.setHanging(true)
+		l.send(1, 0)
+		<-time.After(2 * stepTime)
+		for session := range uint32(5000) {
+			l.send(session, 0)
+		}
+		synctest.Wait()
+		if state := l.State(); state.Messages*blockBytes > pool.Totals().Bound || state.Messages+int(state.Dropped) != 5001 {
+			t.Errorf("the outbox has %+v", state)
+		}
+	})
+}

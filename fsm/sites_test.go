@@ -217,6 +217,21 @@ func TestLockoutsAreBoundedAndUnauthenticatedOnesAreDroppedFirst(t *testing.T) {
 	}
 }
 
+func TestFullListKeepsTheLockoutsOfKnownNodes(t *testing.T) {
+	h, _ := twoSites(t, SchemaVersion)
+	var list Lockouts
+	for i := range maxLockouts - 1 {
+		h.register("a", fmt.Sprint("n", i))
+		list = append(list, &slimcppb.Lockout{NodeId: fmt.Sprint("a/n", i)})
+	}
+	list = append(list, &slimcppb.Lockout{NodeId: "b/1"})
+	for _, id := range []string{"stranger/1", "b/1"} {
+		if after := h.view().WithLockout(list, &slimcppb.Lockout{NodeId: id}); len(after) != maxLockouts || after[0] != list[0] {
+			t.Errorf("a lockout of %s displaces the oldest one", id)
+		}
+	}
+}
+
 func TestLockoutSaysFromSchema13OnThatItsNodeRetries(t *testing.T) {
 	for schema, want := range map[uint32]bool{retriesSchema - 1: false, retriesSchema: true} {
 		h, _ := twoSites(t, schema)

@@ -277,6 +277,19 @@ func TestSidecarLogsWhyItIsRefused(t *testing.T) {
 	})
 }
 
+func TestRefusedSidecarShortensALongReason(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.connect(&controllerpb.RegisterNodeRequest{})
+		replica, _ := r.accept()
+		refusal := answer(false)
+		refusal.GetRegisterNodeResponse().Reason = strings.Repeat("x", 10_000)
+		replica.send(refusal)
+		if line := *r.log.Load(); len(line) > 1000 || !strings.Contains(line, "refused the registration: xxx") {
+			t.Errorf("the log has a line of %d bytes: %.200q", len(line), line)
+		}
+	})
+}
+
 func TestNodeCanDeregisterWhileItsSidecarIsAlone(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		node, _ := r.connect(&controllerpb.RegisterNodeRequest{})

@@ -243,3 +243,92 @@ func TestRefusalDoesNotInheritTheRetriesOfAWait(t *testing.T) {
 		}
 	})
 }
+
+func TestLockoutKeepsTheRetriesThatAnotherReplicaHasSeen(t *testing.T) {
+	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
+		for range attemptsToShowRetries {
+			_ = c.stream("n", 0).recordRefusal(auth.ErrBadMAC)
+			bubble.Pass(2 * time.Second)
+		}
+		bubble.Pass(fsm.LockoutRenewal)
+		_ = c.stream("n", 1).recordRefusal(auth.ErrBadMAC)
+		bubble.PassAndSettle(time.Second)
+		if lockout := c.lockoutOf("n"); !lockout.GetRetries() || time.Since(time.Unix(0, lockout.GetUnixNanos())) > time.Second {
+			t.Errorf("the renewed lockout is %v", lockout)
+		}
+	})
+}
+
+// Two processes have one id, and one of them stops.
+func TestLockoutFollowsARecurringReasonAfterAMinute(t *testing.T) {
+	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
+		refuseEachSecond := func(rounds int, reasons ...error) string {
+			for range rounds {
+				for _, reason := range reasons {
+					_ = c.stream("n", 0).recordRefusal(reason)
+					bubble.PassAndSettle(time.Second)
+				}
+			}
+			return c.lockoutOf("n").GetReason()
+		}
+		refuseEachSecond(5, auth.ErrBadMAC, auth.ErrExpired)
+		if got := refuseEachSecond(30, auth.ErrBadMAC); got != auth.ErrExpired.Error() {
+			t.Errorf("within a minute the reason is %q", got)
+		}
+		if got := refuseEachSecond(30, auth.ErrBadMAC); got != auth.ErrBadMAC.Error() {
+			t.Errorf("after a minute the reason is %q", got)
+		}
+	})
+}
+
+func TestRepeatedRefusalReplacesAnUndecidedLockoutAtOnce(t *testing.T) {
+	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
+		c.leaderless.Store(true)
+		_ = c.stream("n", 0).recordRefusal(auth.ErrBadMAC)
+		c.stream("n", 0).reportUndecided(auth.ErrBadMAC)
+		bubble.PassAndSettle(2 * time.Second)
+		c.leaderless.Store(false)
+		bubble.PassAndSettle(10 * time.Second)
+		if lockout := c.lockoutOf("n"); lockout.GetCode() != codeUndecided {
+			t.Fatalf("the wait is recorded as %v", lockout)
+		}
+		_ = c.stream("n", 0).recordRefusal(auth.ErrBadMAC)
+		bubble.PassAndSettle(time.Second)
+		if lockout := c.lockoutOf("n"); lockout.GetHeldBack() {
+			t.Errorf("the refusal is recorded as %v", lockout)
+		}
+	})
+}
+
+func TestWaitingNodesDoNotDisplaceEachOthersLockouts(t *testing.T) {
+	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
+		wait := func(node string) {
+			c.stream(node, 0).reportLockout(lockoutCause{isDelay: true, code: string(fsm.LimitGroups)}, "a node waits")
+			bubble.PassAndSettle(time.Second)
+		}
+		for i := 0; !c.store.View().Lockouts(time.Now()).IsFull(); i++ {
+			wait(fmt.Sprint(i))
+		}
+		bubble.Pass(time.Minute)
+		before := c.store.View().Index()
+		if wait("further"); c.store.View().Index() != before {
+			t.Error("a further node has displaced a current lockout")
+		}
+	})
+}
+
+func TestLockoutsOfOneReplicaCostABoundedNumberOfEntries(t *testing.T) {
+	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
+		const nodes = 100
+		before := c.store.View().Index()
+		for i := range nodes {
+			_ = c.stream(fmt.Sprint(i), 0).recordRefusal(auth.ErrBadMAC)
+			bubble.PassAndSettle(time.Second)
+		}
+		bubble.PassAndSettle(lockoutInterval)
+		view, limit := c.store.View(), uint64(lockoutBurst+nodes*time.Second/lockoutInterval+2)
+		if entries, lockouts := view.Index()-before, len(view.Lockouts(time.Now())); entries > limit || lockouts != nodes {
+			t.Errorf("%d entries have %d lockouts, want at most %d with %d", entries, lockouts, limit, nodes)
+		}
+	})
+}

@@ -1,14 +1,17 @@
 package southbound_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/note"
 	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
@@ -176,6 +179,43 @@ func TestLockoutSaysWhetherItsNodeRetries(t *testing.T) {
 			if lockout := r.lockouts().Of(id, ""); lockout == nil || lockout.GetRetries() != want {
 				t.Errorf("the lockout of %s is %v", id, lockout)
 			}
+		}
+	})
+}
+
+// Only its credentials show whether a sidecar may be told to end its links.
+func TestEvictedSidecarWaitsUntilItCanBeVerified(t *testing.T) {
+	judge := &absent{}
+	runWith(t, southbound.Options{Authenticator: judge}, func(t *testing.T, r *rig) {
+		r.evict("a", "")
+		n := r.withSidecar(secretOfA)
+		bubble.PassAndSettle(time.Second)
+		if len(n.ended) > 0 {
+			t.Fatal("the sidecar is refused before it can be verified")
+		}
+		judge.back.Store(true)
+		bubble.Pass(time.Minute)
+		if n.lastNote((*slimcppb.SidecarNote).GetEvicted) == nil {
+			t.Error("no note says that the group is evicted")
+		}
+	})
+}
+
+// noValidSVIDs rejects every token.
+type noValidSVIDs struct{}
+
+func (noValidSVIDs) Prove(_, _, _ string) (string, error) { return "", errors.New("invalid token") }
+
+// With SPIRE no group has a secret, so the lack of one does not show that a group has been removed.
+func TestStrangerLearnsOfNoEvictionWithSPIRE(t *testing.T) {
+	runWith(t, southbound.Options{SVIDs: noValidSVIDs{}}, func(t *testing.T, r *rig) {
+		r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{
+			SetFleetConfig: &slimcppb.SetFleetConfig{Config: &slimcppb.FleetConfig{RegistrationAuth: fsm.SPIREAuth}},
+		}})
+		before := r.withSidecar(secretOfA).transcript()
+		r.evict("a", "")
+		if after := r.withSidecar(secretOfA).transcript(); after != before {
+			t.Errorf("the answer was %q, and after the eviction is %q", before, after)
 		}
 	})
 }

@@ -218,6 +218,37 @@ func TestRefusedChangeIsNoEvent(t *testing.T) {
 	})
 }
 
+func lockOut(w *world.World, isHeldBack bool) {
+	w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_NoteLockouts{NoteLockouts: &slimcppb.NoteLockouts{
+		Lockouts: []*slimcppb.Lockout{{NodeId: "a/1", HeldBack: isHeldBack}},
+	}}})
+	<-time.After(time.Second)
+}
+
+func TestLockoutIsAnEventAgainOnlyIfItsStateChanges(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		history := follow(t, w)
+		for _, isHeldBack := range []bool{true, true, false, false} {
+			lockOut(w, isHeldBack)
+		}
+		events := slices.DeleteFunc(history.Recent(), func(event *slimcppb.Event) bool { return event.GetId() != "registration" })
+		if len(events) != 2 || events[0].GetState() != "REFUSED" {
+			t.Errorf("the events are %v, want a wait and a refusal", events)
+		}
+	})
+}
+
+func TestWatchProgressesOverEntriesWithoutEvents(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		watcher := from(follow(t, w), w.View())
+		lockOut(w, false)
+		lockOut(w, false)
+		if _, err := drain(watcher); err != nil || watcher.Progress().GetIndex() != w.View().Index() {
+			t.Errorf("the watch is at %v, want the index %d: %v", watcher.Progress(), w.View().Index(), err)
+		}
+	})
+}
+
 func TestSecondAnnouncerIsAnEvent(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		w.Join("a", "1").Announce(world.Name("app"))

@@ -137,3 +137,50 @@ func TestRunningSessionsAndPingsDoNotWait(t *testing.T) {
 		r.wantCounts(routewait.Counts{})
 	})
 }
+
+func TestASenderThatNeverFallsSilentDoesNotWait(t *testing.T) {
+	withStage(t, func(r *rig) {
+		r.passes(r.in, data("busy", 0))
+		r.deletion("busy", false)
+		for id := range uint64(5) {
+			<-time.After(60 * time.Millisecond)
+			r.passes(r.in, data("busy", 1+id))
+		}
+	})
+}
+
+func TestAServerThatWasRoutedWithManyOthersDoesNotWaitOnceItIsReached(t *testing.T) {
+	withStage(t, func(r *rig) {
+		r.ObserveRoutes(routes(slices.Repeat([]string{"new server"}, 128)...))
+		r.passes(r.in, linkwire.Message{Kind: linkwire.DiscoveryReply, From: name("new server"), To: name("client")}, data("new server", 1))
+	})
+}
+
+func TestARestoredSessionDoesNotWaitWithoutAReplica(t *testing.T) {
+	withStage(t, func(r *rig) {
+		r.detach()
+		<-time.After(time.Minute)
+		r.passes(r.in, data("new", 1))
+	})
+}
+
+func TestARestoredSessionWaitsThoughItsRouteIsSetAgain(t *testing.T) {
+	withStage(t, func(r *rig) {
+		r.deletion("job", false)
+		r.ObserveRoutes(routes(slices.Repeat([]string{"job"}, 128)...))
+		r.waits(r.in, data("job", 1), "job")
+	})
+}
+
+func TestARetryEndsTheSecondWaitOfARestoredSession(t *testing.T) {
+	withStage(t, func(r *rig) {
+		r.deletion("job", false)
+		r.waits(r.in, data("job", 1), "job")
+		<-time.After(time.Second)
+		r.deletion("job", false)
+		r.in.Send(data("job", 2))
+		<-time.After(9 * time.Second / 2) // The record of the first wait expires meanwhile.
+		r.in.Expect()
+		r.passes(r.in, data("job", 2))
+	})
+}

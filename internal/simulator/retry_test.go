@@ -97,3 +97,33 @@ func TestRetryingNodeSendsABurstOfNoticesInOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestRetriesAfterRefusalsStartAgainAfterASession(t *testing.T) {
+	inBubble(t, func(cp *stub, network *Network) {
+		cp.start(network, NodeOptions{ID: "node-1", Group: "a", Retries: Retries{time.Second, time.Minute}})
+		for range 2 {
+			cp.latest().answer(&controllerpb.RegisterNodeResponse{})
+			if got := cp.waitForStream(); got != time.Second {
+				cp.t.Errorf("the node waits %v after a first refusal", got)
+			}
+			cp.latest().accept()
+			cp.latest().end(nil)
+			cp.waitForStream()
+		}
+	})
+}
+
+func TestRetryingNodeDropsItsOutgoingLinksBeforeItWaits(t *testing.T) {
+	inBubble(t, func(cp *stub, network *Network) {
+		cp.join(network, "b", "node-1")
+		cp.start(network, NodeOptions{ID: "node-1", Group: "a", Retries: DefaultRetries})
+		conv := cp.latest()
+		conv.accept()
+		conv.command(increment("link-1", "node-1.b.example:1"))
+		before := len(network.Links())
+		conv.end(nil)
+		if after := len(network.Links()); before != 1 || after != 0 {
+			cp.t.Errorf("%d of %d links outlive the stream", after, before)
+		}
+	})
+}

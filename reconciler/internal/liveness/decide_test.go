@@ -40,6 +40,8 @@ func TestDecide(t *testing.T) {
 		{"ended alone", ended, evidence{links: down}, "", g.departure, ""},
 		{"ended beside a sibling", ended, evidence{links: down, hasSibling: true}, "", g.failover, ""},
 		{"its replica stops", draining, evidence{links: down, hasSibling: true}, "", g.departure, ""},
+		{"reconnecting, a link down", ended, evidence{links: halfDown, hasSibling: true, mayBeReconnecting: true}, "", noLimit, "x"},
+		{"reconnecting, its replica stops", draining, evidence{links: halfDown, hasSibling: true, mayBeReconnecting: true}, "", noLimit, ""},
 		{"ended, with a link that only it can hold", ended, evidence{links: needed, hasSibling: true}, "", g.replicaUnreachable, "x"},
 		{"unreachable and well", unreachable, evidence{links: working, hasSibling: true}, "", g.replicaUnreachable, ""},
 		{"unreachable and outdated", unreachable, evidence{links: working, hasSibling: true}, "y", g.replicaUnreachable, "xy"},

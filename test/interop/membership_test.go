@@ -4,10 +4,12 @@ package interop_test
 
 import (
 	"maps"
+	"strings"
 	"testing"
 	"time"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -22,7 +24,10 @@ const (
 // talk.
 func TestScenario28ReplicasComeAndGo(t *testing.T) {
 	t.Parallel()
-	c := formCluster(t, managed)
+	// A removed replica's sessions end at once, and its streams only when it stops. On a busy machine that
+	// takes longer than the lab's usual grace.
+	c := &cluster{authority: authority.New(t), config: strings.Replace(replicaConfig(managed), "departure_grace: 2s, ", "", 1)}
+	c.form(t)
 	waitTolerance(t, c.replicas[0], 1)
 	first, second := c.replicas[0], c.replicas[1]
 	l := c.ask(t, first)

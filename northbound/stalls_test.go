@@ -16,11 +16,11 @@ import (
 const stalled = slimcppb.Reason_REASON_MESSAGES_STALLED
 
 var outboxes = map[string]*slimcppb.Outbox{
-	"busy":    {Bytes: 1 << 20, WaitSeconds: 7, HasRoom: true},
-	"waits":   {Bytes: 5 << 20, WaitSeconds: 8, HasRoom: true, DroppedMessages: 3},
-	"full":    {Bytes: 32 << 20, WaitSeconds: 2},
-	"drops":   {Bytes: 32 << 20, WaitSeconds: 70, HasRoom: true, DroppedMessages: 12, RecentlyDropped: 9},
-	"dropped": {HasRoom: true, DroppedMessages: 12, RecentlyDropped: 9},
+	"busy":    {Bytes: 1 << 20, WaitSeconds: 7},
+	"waits":   {Bytes: 5 << 20, WaitSeconds: 8, DroppedMessages: 3},
+	"full":    {Bytes: 32 << 20, WaitSeconds: 2, HoldsBack: true},
+	"drops":   {Bytes: 32 << 20, WaitSeconds: 70, DroppedMessages: 12, RecentlyDropped: 9},
+	"dropped": {DroppedMessages: 12, RecentlyDropped: 9},
 }
 
 // congested returns the reports of sidecars that count each accepted link. In the hops, "a=h" says that h
@@ -129,6 +129,7 @@ func TestOutboxSaysWhoIsSlowAndWhatThatCosts(t *testing.T) {
 		"h=c h:c:waits i:c:dropped": "IMPACT_LOSS " + hung + ", i (5.0 MiB waiting for up to 8s, 9 dropped) restart a member",
 		"a=h h-c h:c:full h=b h:b:waits": "IMPACT_NONE group b does not take its messages from h (5.0 MiB waiting for up to 8s, 0 dropped) | " +
 			"IMPACT_UNKNOWN " + slow + " (32.0 MiB waiting for up to 2s, 0 dropped), and all messages from group a wait",
+		"h-c h:c:full": "IMPACT_NONE " + slow + " (32.0 MiB waiting for up to 2s, 0 dropped), and its full outbox slows down the sites that send to it",
 		// An outbox with room holds up nobody, so the cause is at the hub.
 		"a=h h-c h:c:busy": "IMPACT_UNKNOWN group h does not take its messages, and all messages from group a wait",
 	} {

@@ -26,28 +26,35 @@ const (
 // in the order of their names.
 func awaitBacklog(ctx context.Context, sample func() map[string]traffic.Transit) (left []string) {
 	movedAt, hasMoved := time.Now(), false
-	for before := sample(); sleep.For(ctx, inFlightTime); {
-		now := sample()
-		left = nil
-		for group, transit := range now {
-			// A backlog is awaited even if it does not move: its receiver may wake up, and its senders
-			// cannot send it again by the other hub.
-			moves := hasBacklog(transit) || transit.Bytes >= before[group].Bytes+minProgressBytes
-			if moves {
-				movedAt, hasMoved = time.Now(), true
-			}
-			if waiting := transit.Outbox; hasBacklog(transit) {
-				left = append(left, fmt.Sprintf("%s (%d in its outbox, %s)", group, waiting.Messages, bytesize.Text(waiting.Bytes)))
-			} else if moves || transit.HasQueuedMessages {
-				left = append(left, group)
-			}
+	before := sample()
+	left, _ = compareSamples(before, before) // This is the result if no time is left.
+	for sleep.For(ctx, inFlightTime) {
+		now, moves := sample(), false
+		if left, moves = compareSamples(before, now); moves {
+			movedAt, hasMoved = time.Now(), true
 		}
 		if before = now; len(left) == 0 && !hasMoved || time.Since(movedAt) >= backlogIdleTimeout {
 			break
 		}
 	}
-	slices.Sort(left)
 	return left
+}
+
+// compareSamples describes the neighbours that have messages left, and reports whether waiting may get
+// any of them through. A backlog counts even if it does not move: its receiver may wake up, and its
+// senders cannot send it again by the other hub.
+func compareSamples(before, now map[string]traffic.Transit) (left []string, moves bool) {
+	for group, transit := range now {
+		isMoving := transit.Bytes >= before[group].Bytes+minProgressBytes
+		if waiting := transit.Outbox; hasBacklog(transit) {
+			left = append(left, fmt.Sprintf("%s (%d in its outbox, %s)", group, waiting.Messages, bytesize.Text(waiting.Bytes)))
+		} else if isMoving || transit.HasQueuedMessages {
+			left = append(left, group)
+		}
+		moves = moves || isMoving || hasBacklog(transit)
+	}
+	slices.Sort(left)
+	return left, moves
 }
 
 // hasBacklog reports whether messages wait in a neighbour's outbox for more than a moment. Those of the

@@ -49,3 +49,14 @@ func TestBacklogIsAwaitedWhileItMoves(t *testing.T) {
 		})
 	}
 }
+
+func TestBacklogIsNamedWhenNoTimeIsLeft(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	left := awaitBacklog(ctx, func() map[string]traffic.Transit {
+		return map[string]traffic.Transit{"paris": {}, "rome": {Outbox: outbox.State{Messages: 7, Bytes: 900, Wait: time.Minute}}}
+	})
+	if got := strings.Join(left, " "); got != "rome (7 in its outbox, 900 B)" {
+		t.Errorf("%q are left", got)
+	}
+}

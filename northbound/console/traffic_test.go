@@ -118,8 +118,8 @@ func TestMapHasTheHubsAndTheTraffic(t *testing.T) {
 func TestMapHasTheOutboxesAndTheirDrops(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		f := newCountedFleet(t, w)
-		f.a.Sent.Outbox = &slimcppb.Outbox{Bytes: 500, WaitSeconds: 2, HasRoom: true}
-		f.z.Sent.Outbox = &slimcppb.Outbox{Bytes: 70, RecentlyDropped: 4, HasRoom: true}
+		f.a.Sent.Outbox = &slimcppb.Outbox{Bytes: 500, WaitSeconds: 2}
+		f.z.Sent.Outbox = &slimcppb.Outbox{Bytes: 70, RecentlyDropped: 4}
 		f.wantMap("a: 0 <nil>", "z: 3 <nil> drops", "a~h: 20/2000 and 0.5/50 500 for 2 s, 0 dropped", "h~z: 9/900 0 for 0 s, 4 dropped and 0/0")
 	})
 }

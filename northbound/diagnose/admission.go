@@ -22,7 +22,7 @@ func (c *checker) refusalRemedy(lockout *slimcppb.Lockout) string {
 	group := lockout.GetGroup()
 	switch {
 	case code == "evicted" && !c.view.Evicted(group, strings.TrimPrefix(lockout.GetNodeId(), group+"/")):
-		return "its eviction has ended, so start the node again if it is meant to return"
+		return "its eviction has ended; if the node is meant to return, make sure that it runs" + then
 	case code == "evicted" && isRetrying:
 		return "stop the node if it still runs: it returns as soon as its eviction ends"
 	case code == "evicted":

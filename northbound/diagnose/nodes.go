@@ -25,7 +25,8 @@ func (c *checker) nodeFaults(node *fsm.Node) (faults Findings) {
 func (c *checker) departedFinding(node *fsm.Node) *Finding {
 	f := nodeFinding(slimcppb.Reason_REASON_NODE_GONE, node, "node %s has departed: it has not been connected since %s",
 		node.ID, c.formatTime(node.LastSession.At))
-	if fsm.IsLockoutCurrent(c.view.Lockouts(c.now).Of(node.ID, ""), c.now) {
+	lockout := c.view.Lockouts(c.now).Of(node.ID, "")
+	if fsm.IsLockoutCurrent(lockout, c.now) && !time.Unix(0, lockout.GetUnixNanos()).Before(node.LastSession.At) {
 		f.withRemedy("it has tried to register since, so follow the finding about that attempt")
 	}
 	return f

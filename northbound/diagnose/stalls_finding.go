@@ -12,8 +12,9 @@ import (
 // stallSummary sums up the hops into a group that causes a stall.
 type stallSummary struct {
 	senders []string
-	// Each of these is true if it holds for all hops.
+	// The first three are true if they hold for all hops, and holdsBack if it does for any.
 	isOwnNode, saturated, isOver bool
+	holdsBack                    bool
 	waitingBytes, dropped        uint64
 	longestWait                  time.Duration
 }
@@ -24,7 +25,7 @@ func (s *stall) summary() stallSummary {
 		sum.senders = append(sum.senders, h.from)
 		sum.isOwnNode, sum.saturated, sum.isOver = sum.isOwnNode && h.blocksSender, sum.saturated && h.saturated, sum.isOver && h.isOver
 		sum.waitingBytes, sum.dropped = sum.waitingBytes+h.outbox.GetBytes(), sum.dropped+h.outbox.GetRecentlyDropped()
-		sum.longestWait = max(sum.longestWait, longestWait(h.outbox))
+		sum.longestWait, sum.holdsBack = max(sum.longestWait, longestWait(h.outbox)), sum.holdsBack || h.outbox.GetHoldsBack()
 	}
 	slices.Sort(sum.senders)
 	return sum
@@ -68,11 +69,13 @@ func (s *stall) cause(sum stallSummary) string {
 	case sum.saturated:
 		cause += " fast enough"
 	}
-	if sum.waitingBytes > 0 {
+	if sum.waitingBytes > 0 || sum.dropped > 0 {
 		cause += fmt.Sprintf(" (%s waiting for up to %v, %d dropped)", bytesize.Text(sum.waitingBytes), sum.longestWait, sum.dropped)
 	}
 	if len(s.waitingGroups) > 0 {
 		cause += fmt.Sprintf(", and all messages from %s wait", groupsText(s.waitingGroups))
+	} else if sum.holdsBack {
+		cause += ", and its full outbox slows down the sites that send to it"
 	}
 	return cause
 }

@@ -61,7 +61,7 @@ func sanitizeOutbox(outbox *slimcppb.Outbox) *slimcppb.Outbox {
 		return nil
 	}
 	return &slimcppb.Outbox{
-		Messages: outbox.GetMessages(), Bytes: outbox.GetBytes(), WaitSeconds: outbox.GetWaitSeconds(), HasRoom: outbox.GetHasRoom(),
+		Messages: outbox.GetMessages(), Bytes: outbox.GetBytes(), WaitSeconds: outbox.GetWaitSeconds(), HoldsBack: outbox.GetHoldsBack(),
 		DroppedMessages: outbox.GetDroppedMessages(), RecentlyDropped: outbox.GetRecentlyDropped(),
 	}
 }

@@ -283,9 +283,10 @@ type Outbox struct {
 	Messages    uint64 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"`
 	Bytes       uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	WaitSeconds uint32 `protobuf:"varint,3,opt,name=wait_seconds,json=waitSeconds,proto3" json:"wait_seconds,omitempty"`
-	// False while the outbox is full and its neighbour is fast, so that the senders have to wait.
-	HasRoom bool `protobuf:"varint,4,opt,name=has_room,json=hasRoom,proto3" json:"has_room,omitempty"`
-	// The messages for which there was no room. The total is kept like those of the flow.
+	// True while the outbox is full and its neighbour is fast, so that the senders have to wait.
+	HoldsBack bool `protobuf:"varint,4,opt,name=holds_back,json=holdsBack,proto3" json:"holds_back,omitempty"`
+	// The messages for which there was no room, or which waited for a hung neighbour when its link ended.
+	// The total is kept like those of the flow.
 	DroppedMessages uint64 `protobuf:"varint,5,opt,name=dropped_messages,json=droppedMessages,proto3" json:"dropped_messages,omitempty"`
 	// Those among them since the last five minutes without a drop.
 	RecentlyDropped uint64 `protobuf:"varint,6,opt,name=recently_dropped,json=recentlyDropped,proto3" json:"recently_dropped,omitempty"`
@@ -344,9 +345,9 @@ func (x *Outbox) GetWaitSeconds() uint32 {
 	return 0
 }
 
-func (x *Outbox) GetHasRoom() bool {
+func (x *Outbox) GetHoldsBack() bool {
 	if x != nil {
-		return x.HasRoom
+		return x.HoldsBack
 	}
 	return false
 }
@@ -500,12 +501,13 @@ const file_proto_slimcp_v1_traffic_proto_rawDesc = "" +
 	"\n" +
 	"congestion\x18\x05 \x01(\x0e2\x15.slimcp.v1.CongestionR\n" +
 	"congestion\x12)\n" +
-	"\x06outbox\x18\x06 \x01(\v2\x11.slimcp.v1.OutboxR\x06outbox\"\xce\x01\n" +
+	"\x06outbox\x18\x06 \x01(\v2\x11.slimcp.v1.OutboxR\x06outbox\"\xd2\x01\n" +
 	"\x06Outbox\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12!\n" +
-	"\fwait_seconds\x18\x03 \x01(\rR\vwaitSeconds\x12\x19\n" +
-	"\bhas_room\x18\x04 \x01(\bR\ahasRoom\x12)\n" +
+	"\fwait_seconds\x18\x03 \x01(\rR\vwaitSeconds\x12\x1d\n" +
+	"\n" +
+	"holds_back\x18\x04 \x01(\bR\tholdsBack\x12)\n" +
 	"\x10dropped_messages\x18\x05 \x01(\x04R\x0fdroppedMessages\x12)\n" +
 	"\x10recently_dropped\x18\x06 \x01(\x04R\x0frecentlyDropped\"\x82\x01\n" +
 	"\rTrafficReport\x12;\n" +

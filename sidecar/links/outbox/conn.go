@@ -22,6 +22,7 @@ const (
 
 var (
 	errNotDrained = errors.New("the node has ended the link, and the site does not take what waits")
+	errOverrun    = errors.New("there is no room for the rest of a message that the site has begun to take")
 	errPanic      = errors.New("a goroutine of the outbox has panicked")
 )
 
@@ -62,14 +63,15 @@ type Conn struct {
 	err error
 }
 
-// Wrap puts an outbox in front of a connection to the node. The caller must close the result. Each
-// goroutine runs within runRecovering, which may recover its panic.
-func (p *Pool) Wrap(node net.Conn, runRecovering func(run func())) *Conn {
+// Wrap puts an outbox in front of the connection to the node that carries a group's link. The caller
+// must close the result. Each goroutine runs within runRecovering, which may recover its panic.
+func (p *Pool) Wrap(node net.Conn, group string, runRecovering func(run func())) *Conn {
 	c := &Conn{
-		Conn: node, queue: p.newQueue(), runRecovering: runRecovering,
+		Conn: node, runRecovering: runRecovering,
 		writeLock: make(chan struct{}, 1), fromSite: splitter{scanner: frames.NewClientScanner()},
 		siteCredit: siteCredit{connection: frames.InitialWindow, initialWindow: frames.InitialWindow},
 	}
+	c.queue = &queue{pool: p, group: group, onOverrun: func() { c.spawn(func() error { return errOverrun }) }}
 	c.changed.L = &c.mu
 	c.readAhead = time.AfterFunc(idleReadAheadDelay, c.readAheadIfCallerIsAway)
 	return c
@@ -84,7 +86,8 @@ type State struct {
 	LacksCredit bool
 	// HoldsBack is true if the outbox is full, and makes the node wait.
 	HoldsBack bool
-	// Dropped counts the messages for which there was no room, and Lost those that waited when the link ended.
+	// Dropped counts the messages for which there was no room, or which waited for a hung site when the
+	// link ended. Lost counts the others that waited then.
 	Dropped, Lost uint64
 }
 
@@ -142,9 +145,11 @@ func (c *Conn) limitDrain() {
 	})
 }
 
+func (c *Conn) discardOutbox() { c.queue.close(c.siteCredit.available() == 0) }
+
 // abort discards the outbox, and makes Read return err. The caller holds c.mu.
 func (c *Conn) abort(err error) {
-	c.queue.close()
+	c.discardOutbox()
 	c.hasBacklog, c.ending = false, nil
 	c.fail(err)
 }

@@ -206,6 +206,20 @@ func TestLinkThatEndsLosesWhatWaitsAndCountsIt(t *testing.T) {
 	}
 }
 
+// An operator restarts the node of a hung site, and must learn what that has cost.
+func TestWhatAHungSiteNeverTookCountsAsDropped(t *testing.T) {
+	withLink(t, func(t *testing.T, l *link) {
+		l.setHanging(true)
+		l.pour(bulk, 300, 10*kB, MB)
+		<-time.After(stepTime)
+		waiting := l.State().Messages
+		_ = l.Close()
+		if state := l.State(); waiting == 0 || state != (State{Dropped: uint64(waiting)}) {
+			t.Errorf("%d messages have waited, and the outbox has %+v", waiting, state)
+		}
+	})
+}
+
 func TestWhatNoNodeWritesIsRefused(t *testing.T) {
 	for want, write := range map[error]func(*http2.Framer) error{
 		errPadding: func(f *http2.Framer) error { return f.WriteDataPadded(1, false, nil, []byte{0}) },

@@ -3,7 +3,7 @@ package outbox
 import "sync"
 
 // blockBytes is the unit in which messages are stored, and so the least that a waiting session costs.
-const blockBytes = 2 << 10
+const blockBytes = 512
 
 type block [blockBytes]byte
 

@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"sync"
+	"time"
 
 	"github.com/slim-cp/slim-cp/internal/network/frames"
 	"github.com/slim-cp/slim-cp/sidecar/links/messages"
@@ -45,6 +46,15 @@ func (c *Conn) readNode(p []byte) (int, error) {
 	c.mu.Unlock()
 	defer c.mu.Lock()
 	return c.Conn.Read(p)
+}
+
+// awaitMemory waits while the outbox must not grow, and releases c.mu meanwhile.
+func (c *Conn) awaitMemory() {
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	for c.queue.mustNotGrow() {
+		time.Sleep(holdInterval)
+	}
 }
 
 // mayPass reports whether a unit has bytes of messages that can go to the site at once.
@@ -108,6 +118,9 @@ func (c *Conn) readAheadOfCaller() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for {
+		if c.hasBacklog {
+			c.awaitMemory()
+		}
 		n, err := c.readNode(buffer)
 		hasCaughtUp := !c.isCallerAway && !c.hasBacklog
 		if err == nil {

@@ -46,7 +46,7 @@ func playRandomly(l *link, seed uint64) {
 		case 5:
 			l.toNode.do(func(f *http2.Framer) error { return f.WriteData(1, false, make([]byte, 100)) })
 		default:
-			l.send(uint32(upTo(random, 6)), upTo(random, 150*kB)-1)
+			l.sendAs(fmt.Sprint(random.IntN(3)), uint32(upTo(random, 6)), upTo(random, 150*kB)-1)
 		}
 	}
 }
@@ -57,7 +57,7 @@ func TestWhatIsNotDroppedArrivesWholeOnceAndInOrder(t *testing.T) {
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				pool := NewPool(int64(seed%4) * 6 * MB)
+				pool := NewPool(int64(seed%4) * 3 * MB)
 				var players sync.WaitGroup
 				for i := range 1 + seed%3 {
 					l := open(t, pool, []int{siteWindow, frames.InitialWindow, 3000}[(seed/4+i)%3])
@@ -125,7 +125,7 @@ func FuzzOutboxWritesWholeFramesAndKeepsNothing(f *testing.F) {
 	f.Fuzz(func(t *testing.T, fromSite, fromNode []byte, size uint8) {
 		synctest.Test(t, func(t *testing.T) {
 			pool, node := NewPool(0), &tape{in: bytes.NewReader(fromNode), size: int(size) + 1}
-			c := pool.Wrap(node, func(run func()) { run() })
+			c := pool.Wrap(node, "rome", func(run func()) { run() })
 			for part := range slices.Chunk(fromSite, node.size) {
 				if _, err := c.Write(part); err != nil {
 					break
@@ -144,8 +144,8 @@ func FuzzOutboxWritesWholeFramesAndKeepsNothing(f *testing.F) {
 			if passed, isWhole := dataOf(frames.Scanner{}, forSite.Bytes()); !isWhole || len(passed) > len(written) {
 				t.Errorf("the site gets %q", forSite.Bytes())
 			}
-			if pool.memory != 0 || pool.links != 0 || len(pool.backlogged) > 0 {
-				t.Errorf("the pool is left with %d bytes and %d links", pool.memory, pool.links)
+			if pool.memory != 0 || len(pool.memoryByGroup) > 0 || len(pool.backlogged) > 0 {
+				t.Errorf("the pool is left with %d bytes: %v", pool.memory, pool.memoryByGroup)
 			}
 		})
 	})

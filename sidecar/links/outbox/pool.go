@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"sync"
 	"time"
 )
@@ -11,67 +12,72 @@ const (
 	// memoryLimitDivisor is the part of a memory limit that the outboxes may use. The rest is for the
 	// links' buffers, the node's routes and the garbage collector.
 	memoryLimitDivisor = 4
+	// reserveDivisor is the part of the pool that is kept for the sites with little waiting, and for the
+	// credit that the node already has.
+	reserveDivisor = 8
 )
 
-// Pool bounds the memory of all outboxes of a sidecar. Create it with NewPool.
+// Pool bounds the memory of all outboxes of a sidecar. When it is full, each group with waiting messages
+// is due an equal share, however many links it opens. Create it with NewPool.
 type Pool struct {
 	bound int
 
 	// mu also guards every queue. It is locked after Conn.mu, and not while messages pass a link directly.
-	mu            sync.Mutex
-	links, memory int
-	// backlogged has the queues in which messages wait.
+	mu     sync.Mutex
+	memory int
+	// backlogged has the queues in which messages wait, and memoryByGroup what their groups are charged.
 	backlogged    map[*queue]bool
+	memoryByGroup map[string]int
 	dropped, lost uint64
 }
 
 // NewPool returns the pool for a process that may use memoryLimit bytes. 0 means that it has no limit.
 func NewPool(memoryLimit int64) *Pool {
-	p := &Pool{bound: maxPoolBytes, backlogged: map[*queue]bool{}}
+	p := &Pool{bound: maxPoolBytes, backlogged: map[*queue]bool{}, memoryByGroup: map[string]int{}}
 	if memoryLimit > 0 {
 		p.bound = int(min(maxPoolBytes, memoryLimit/memoryLimitDivisor))
 	}
 	return p
 }
 
-func (p *Pool) newQueue() *queue {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.links++
-	return &queue{pool: p}
+func (p *Pool) charge(group string, growth int) {
+	p.memory += growth
+	if p.memoryByGroup[group] += growth; p.memoryByGroup[group] == 0 {
+		delete(p.memoryByGroup, group)
+	}
 }
 
-// isFull reports whether the outboxes have used up their memory. Up to half of the bound is set aside
-// for the credit that the node has on each link, since credit cannot be taken back.
-func (p *Pool) isFull() bool { return p.memory > max(p.bound-p.links*nodeWindow, p.bound/2) }
+// room is how much memory makes the pool full.
+func (p *Pool) room() int { return p.bound - p.bound/reserveDivisor }
 
-// makeRoom drops messages for slow sites while q or the pool is full. In a full pool only the largest
-// outbox loses messages. If its site is fast, nothing is dropped, and the node has to wait.
+// exceedsShare reports whether the pool is full, and a group has more than its share of it.
+func (p *Pool) exceedsShare(group string) bool {
+	return p.memory > p.room() && p.memoryByGroup[group] > p.room()/len(p.memoryByGroup)
+}
+
+// makeRoom drops messages for slow sites, while q is full or a group exceeds its share.
 func (p *Pool) makeRoom(q *queue) {
-	for q.memory > maxLinkBytes && q.isSlow(time.Now()) && q.droppableBytes() > 0 {
-		q.dropNewest()
+	for q.memory > maxLinkBytes && q.isSlow(time.Now()) {
+		q.shed()
 	}
-	for p.isFull() {
-		now := time.Now()
-		largest := p.largest(now)
-		if largest == nil || !largest.isSlow(now) {
+	for p.memory > p.room() {
+		largest := p.largestSlow()
+		if largest == nil {
 			return
 		}
-		largest.dropNewest()
+		largest.shed()
 	}
 }
 
-// largest returns the outbox that can free the most bytes, by drops if its site is slow, and else by
-// delivering them. It returns nil if none can.
-func (p *Pool) largest(now time.Time) (largest *queue) {
-	most := 0
+// largestSlow returns the largest outbox of the largest group that is slow and exceeds its share, or nil.
+func (p *Pool) largestSlow() (largest *queue) {
+	isLarger := func(a, b *queue) bool {
+		return cmp.Or(cmp.Compare(p.memoryByGroup[a.group], p.memoryByGroup[b.group]), cmp.Compare(a.memory, b.memory)) > 0
+	}
+	now := time.Now()
 	for q := range p.backlogged {
-		bytes := q.bytes
-		if q.isSlow(now) {
-			bytes = q.droppableBytes()
-		}
-		if bytes > most {
-			largest, most = q, bytes
+		if q.isSlow(now) && p.exceedsShare(q.group) && (largest == nil || isLarger(q, largest)) {
+			largest = q
 		}
 	}
 	return largest

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"errors"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -52,7 +53,7 @@ func TestFastSitesInAFullPoolWaitAndPushNothingOut(t *testing.T) {
 			links = append(links, l)
 			senders.Go(func() {
 				for range 100 {
-					if l.send(bulk, 60*kB); pool.Totals().Memory > pool.Totals().Bound {
+					if l.send(bulk, 60*kB); pool.Totals().Memory > pool.bound+5*(bufferBytes+sessionOverhead) {
 						t.Errorf("the pool has %+v", pool.Totals())
 					}
 				}
@@ -67,19 +68,75 @@ func TestFastSitesInAFullPoolWaitAndPushNothingOut(t *testing.T) {
 	})
 }
 
-func TestTinyMessagesInManySessionsKeepTheBound(t *testing.T) {
+func TestFloodOfSmallSessionsKeepsTheBoundAndLosesItsOwnMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pool := NewPool(8 << 20)
 		l := open(t, pool, 1)
 		l.setHanging(true)
-		l.send(1, 0)
+		for range 5 {
+			l.sendAs("bystander", chat, 20*kB)
+		}
 		<-time.After(2 * stepTime)
 		for session := range uint32(5000) {
-			l.send(session, 0)
+			l.send(100+session, 0)
 		}
+		l.sendAs("bystander", chat, 20*kB)
 		synctest.Wait()
-		if state := l.State(); state.Messages*blockBytes > pool.Totals().Bound || state.Messages+int(state.Dropped) != 5001 {
+		if state := l.State(); state.Messages*(blockBytes+sessionOverhead) > pool.bound {
 			t.Errorf("the outbox has %+v", state)
 		}
+		if missing := l.missing(); len(missing) == 0 || missing[chat] > 0 {
+			t.Errorf("%d sessions have lost messages, and the bystander's %d", len(missing), missing[chat])
+		}
+	})
+}
+
+// No message can be dropped here, since each has begun to leave.
+func TestGroupThatFillsThePoolWithManyLinksEndsItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := NewPool(64 << 20)
+		bystander := open(t, pool, 64*kB)
+		bystander.setHanging(true)
+		bystander.pour(bulk, 100, 60*kB, MB)
+		var links []*link
+		for range 8 {
+			l := openFor(t, pool, "tenant", 1)
+			l.setHanging(true)
+			if waited := l.send(bulk, 4*MB); waited > stepTime+holdInterval {
+				t.Errorf("the node has waited %v", waited)
+			}
+			links = append(links, l)
+		}
+		<-time.After(2 * drainTime)
+		ended := 0
+		for _, l := range links {
+			l.with(func() {
+				if errors.Is(l.err, errOverrun) {
+					ended++
+				}
+			})
+		}
+		if totals := pool.Totals(); ended != 6 || totals.Dropped != 6 || totals.Memory > totals.Bound {
+			t.Errorf("%d links have ended, and the pool has %+v", ended, totals)
+		}
+		if missing := bystander.missing(); len(missing) > 0 {
+			t.Errorf("the bystander lacks %v", missing)
+		}
+	})
+}
+
+func TestFullPoolHoldsBackOnlyTheSitesAboveTheirShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := NewPool(64 << 20)
+		large, small := open(t, pool, siteWindow), open(t, pool, siteWindow)
+		large.with(func() { large.lineRate = MB })
+		small.with(func() { small.lineRate = 100 * kB })
+		var senders sync.WaitGroup
+		senders.Go(func() { large.pour(bulk, 500, 60*kB, 100*MB) })
+		<-time.After(time.Second)
+		if waited := small.pour(bulk, 20, 50*kB, MB); waited > 0 || small.State().HoldsBack || !large.State().HoldsBack {
+			t.Errorf("the node has waited %v; the outboxes have %+v and %+v", waited, small.State(), large.State())
+		}
+		senders.Wait()
 	})
 }

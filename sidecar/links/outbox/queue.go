@@ -1,33 +1,28 @@
 package outbox
 
 import (
-	"container/heap"
 	"container/list"
 	"time"
 
 	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
-const (
-	// turnBytes is what a session may send in one turn.
-	turnBytes = 4 << 10
-	// maxHeadBytes bounds the beginning of a message in which its session's id is looked for. The
-	// sender's token comes first, and has a few KB at most.
-	maxHeadBytes = 32 << 10
-	// noSession stands for the session of all messages that have none, such as a link's negotiation.
-	noSession = 0
-	// A site is slow if it needs more than stepTime for stepBytes. A full outbox then lasts over a minute.
-	stepBytes, stepTime = 2 << 20, 4 * time.Second
-)
+// turnBytes is what a session may send in one turn.
+const turnBytes = 4 << 10
 
 // queue has the waiting messages of one link. Pool.mu guards it, since one link's messages can push out
-// those of another. Only add, read, holdsBack, state and close lock that mutex themselves.
+// those of another. The methods that Conn calls lock that mutex themselves.
 type queue struct {
-	pool     *Pool
-	sessions map[uint32]*session
-	// turns has the sessions in the order of their turns, and bySize as a heap.
-	turns  list.List
-	bySize sessionHeap
+	pool  *Pool
+	group string
+	// onOverrun is called with Pool.mu held when the link has to end, and must not block.
+	onOverrun func()
+
+	// turns has the sessions in the order of their turns, and heaviest the senders by their weight.
+	sessions map[sessionID]*session
+	turns    list.List
+	senders  map[senderName]*sender
+	heaviest ranking[*sender]
 	// memory is what the sessions are charged, and bytes the size of their messages.
 	memory, bytes int
 
@@ -39,14 +34,11 @@ type queue struct {
 	// leaving is the session whose first message is partly handed on, or nil.
 	leaving *session
 
-	// The site has taken stepTaken bytes since stepBeganAt.
-	stepBeganAt     time.Time
-	stepTaken       int
-	wasLastStepSlow bool
-
+	pace
 	heldBackAt    time.Time
 	dropped, lost uint64
-	isClosed      bool
+	// A closed queue discards what it gets. One that is overrun has discarded a part of a begun message.
+	isClosed, isOverrun bool
 }
 
 // add stores the next part of a message. If it has not got the message's beginning, that was handed on.
@@ -60,7 +52,7 @@ func (q *queue) add(part messages.Part) {
 	case part.Begins || len(q.head) > 0:
 		q.addHead(part)
 	default:
-		q.beginMessage(noSession) // The queue was empty, so the rest of the message is the first to leave.
+		q.beginMessage(noSession, nil) // The queue was empty, so the rest of the message is the first to leave.
 		q.leaving, q.arriving.hasBegun = q.arriving, true
 		q.store(part.Bytes)
 	}
@@ -82,32 +74,45 @@ func (q *queue) addHead(part messages.Part) {
 		return
 	}
 	q.head = nil
-	q.beginMessage(id)
+	q.beginMessage(id, head)
 	q.store(head)
 }
 
-func sessionOf(head []byte) (id uint32, isKnown bool) {
-	if len(head) > messages.PrefixBytes {
-		if p, ok := messages.ReadPublication(head[:min(len(head), maxHeadBytes)]); ok {
-			return p.SessionID, true
-		}
-	}
-	return noSession, false
-}
-
-func (q *queue) beginMessage(id uint32) {
+func (q *queue) beginMessage(id sessionID, head []byte) {
 	now := time.Now()
 	if len(q.sessions) == 0 {
-		q.sessions, q.pool.backlogged[q] = map[uint32]*session{}, true
-		q.stepBeganAt, q.stepTaken, q.wasLastStepSlow = now, 0, false
+		q.sessions, q.senders, q.pace = map[sessionID]*session{}, map[senderName]*sender{}, pace{stepBeganAt: now}
+		q.pool.backlogged[q] = true
 	}
 	s := q.sessions[id]
 	if s == nil {
-		s = &session{id: id, balance: turnBytes}
-		q.sessions[id], s.turn = s, q.turns.PushBack(s)
-		heap.Push(&q.bySize, s)
+		s = q.addSession(id, senderOf(head))
 	}
 	s.messages, q.arriving = append(s.messages, message{arrivedAt: now}), s
+}
+
+func (q *queue) addSession(id sessionID, name senderName) *session {
+	if q.senders[name] == nil {
+		q.senders[name] = &sender{name: name}
+		q.heaviest.add(q.senders[name])
+	}
+	s := &session{id: id, sender: q.senders[name], balance: turnBytes}
+	q.sessions[id], s.turn = s, q.turns.PushBack(s)
+	s.sender.sessions.add(s)
+	return s
+}
+
+func (q *queue) removeSession(s *session) {
+	s.bytes.truncate(0)
+	q.turns.Remove(s.turn)
+	if s.sender.sessions.remove(s); len(s.sender.sessions) == 0 {
+		q.heaviest.remove(s.sender)
+		delete(q.senders, s.sender.name)
+	}
+	if delete(q.sessions, s.id); len(q.sessions) == 0 {
+		q.sessions, q.senders, q.heaviest = nil, nil, nil
+		delete(q.pool.backlogged, q)
+	}
 }
 
 // store appends bytes to the arriving message.
@@ -121,19 +126,13 @@ func (q *queue) store(p []byte) {
 // recordChange updates the counts after a session has gained or lost bytes. It removes a session that
 // has no messages left.
 func (q *queue) recordChange(s *session, bytes int) {
-	growth := s.memory() - s.charged
-	s.charged, q.memory, q.pool.memory = s.charged+growth, q.memory+growth, q.pool.memory+growth
-	q.bytes += bytes
-	if len(s.messages) > 0 {
-		heap.Fix(&q.bySize, s.heapIndex)
-		return
-	}
-	s.bytes.truncate(0)
-	heap.Remove(&q.bySize, s.heapIndex)
-	q.turns.Remove(s.turn)
-	if delete(q.sessions, s.id); len(q.sessions) == 0 {
-		q.sessions, q.bySize = nil, nil
-		delete(q.pool.backlogged, q)
+	growth, weight := s.memory()-s.charged, s.droppableMemory()
+	s.charged, q.memory, q.bytes = s.charged+growth, q.memory+growth, q.bytes+bytes
+	q.pool.charge(q.group, growth)
+	q.heaviest.setWeight(s.sender, s.sender.weight+weight-s.weight)
+	s.sender.sessions.setWeight(s, weight)
+	if len(s.messages) == 0 {
+		q.removeSession(s)
 	}
 }
 
@@ -147,11 +146,8 @@ func (q *queue) read(p []byte) (n int, hasBacklog bool) {
 		}
 		n += q.readLeaving(p[n:])
 	}
-	if q.stepTaken += n; q.stepTaken >= stepBytes {
-		q.wasLastStepSlow = time.Since(q.stepBeganAt) > stepTime
-		q.stepBeganAt, q.stepTaken = time.Now(), 0
-	}
-	return n, len(q.sessions) > 0 || len(q.head) > 0 || q.isDropping
+	q.recordTaken(n)
+	return n, len(q.sessions) > 0 || len(q.head) > 0 || q.isDropping || q.isOverrun
 }
 
 // nextTurn returns the session whose message goes next, by deficit round robin. An incomplete message
@@ -189,72 +185,14 @@ func (q *queue) readLeaving(p []byte) int {
 	return n
 }
 
-func (q *queue) isSlow(now time.Time) bool {
-	return q.wasLastStepSlow || now.Sub(q.stepBeganAt) > stepTime
-}
-
-// droppableBytes returns the size of the messages of which nothing has been handed on.
-func (q *queue) droppableBytes() int {
-	if q.leaving == nil {
-		return q.bytes
-	}
-	return q.bytes - q.leaving.messages[0].size
-}
-
-// dropNewest drops the newest message of the session that has most waiting. droppableBytes must not be 0.
-func (q *queue) dropNewest() {
-	s := q.bySize[0]
-	last := len(s.messages) - 1
-	size := s.messages[last].size
-	s.messages = s.messages[:last]
-	s.bytes.truncate(s.bytes.length - size)
-	if s == q.arriving {
-		q.arriving, q.isDropping = nil, true
-	}
-	q.dropped++
-	q.pool.dropped++
-	q.recordChange(s, -size)
-}
-
-// holdsBack reports whether the node has to wait for room. It drops what it may to prevent that.
-func (q *queue) holdsBack() bool {
-	q.pool.mu.Lock()
-	defer q.pool.mu.Unlock()
-	if q.bytes == 0 {
-		return false
-	}
-	if q.pool.makeRoom(q); q.memory <= maxLinkBytes && !q.pool.isFull() {
-		return false
-	}
-	q.heldBackAt = time.Now()
-	return true
-}
-
 func (q *queue) state() State {
 	q.pool.mu.Lock()
 	defer q.pool.mu.Unlock()
 	now := time.Now()
 	state := State{Bytes: q.bytes, HoldsBack: now.Sub(q.heldBackAt) < holdsBackFor, Dropped: q.dropped, Lost: q.lost}
-	for _, s := range q.bySize {
+	for _, s := range q.sessions {
 		state.Messages += len(s.messages)
 		state.Wait = max(state.Wait, now.Sub(s.messages[0].arrivedAt))
 	}
 	return state
-}
-
-// close counts the waiting messages as lost, and makes the queue discard all later ones.
-func (q *queue) close() {
-	q.pool.mu.Lock()
-	defer q.pool.mu.Unlock()
-	if q.isClosed {
-		return
-	}
-	q.isClosed, q.head, q.arriving, q.isDropping, q.leaving = true, nil, nil, false, nil
-	for _, s := range q.sessions {
-		q.lost += uint64(len(s.messages))
-		s.messages, s.hasBegun = nil, false
-		q.recordChange(s, -s.bytes.length)
-	}
-	q.pool.lost += q.lost
-	q.pool.links--
 }

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -94,13 +96,21 @@ func (l *link) size(limit int) int {
 	return l.cut(limit)
 }
 
+// open returns the link of a group that has no other.
 func open(t *testing.T, pool *Pool, window int) *link {
+	t.Helper()
+	return openFor(t, pool, fmt.Sprint(lastGroup.Add(1)), window)
+}
+
+var lastGroup atomic.Int64
+
+func openFor(t *testing.T, pool *Pool, group string, window int) *link {
 	t.Helper()
 	port := bufconn.Listen(1 << 19)
 	accepted := make(chan net.Conn)
 	go func() { accepted <- must.Value(port.Accept()) }()
 	l := &link{
-		Conn: pool.Wrap(must.Value(port.Dial()), func(run func()) { run() }), t: t, socket: <-accepted, random: rand.New(rand.NewPCG(1, 2)),
+		Conn: pool.Wrap(must.Value(port.Dial()), group, func(run func()) { run() }), t: t, socket: <-accepted, random: rand.New(rand.NewPCG(1, 2)),
 		nodeCredit: [2]int{frames.InitialWindow, frames.InitialWindow}, siteCredit: [2]int{frames.InitialWindow + siteWindow, window},
 		sent: map[uint32][][]byte{}, arrived: map[uint32][][]byte{}, arrivedAt: map[uint32]time.Time{},
 	}
@@ -154,8 +164,10 @@ func (l *link) runNode() {
 }
 
 // send writes a message as the node, as its credit allows. It returns how long the node has waited.
-func (l *link) send(session uint32, size int) time.Duration {
-	began, name := time.Now(), fsm.Name{C0: "org", C1: "ns", C2: "app"}.Wire()
+func (l *link) send(session uint32, size int) time.Duration { return l.sendAs("app", session, size) }
+
+func (l *link) sendAs(sender string, session uint32, size int) time.Duration {
+	began, name := time.Now(), fsm.Name{C0: "org", C1: "ns", C2: sender}.Wire()
 	var message []byte
 	l.with(func() {
 		id := uint64(len(l.sent[session]))

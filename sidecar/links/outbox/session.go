@@ -3,11 +3,50 @@ package outbox
 import (
 	"container/list"
 	"time"
+
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
-// sessionOverhead and messageOverhead are charged for the structs that track a session and a message,
-// so that tiny messages cannot exceed the bounds.
-const sessionOverhead, messageOverhead = 256, 64
+const (
+	// sessionOverhead and messageOverhead are charged for the structs that track a session with its
+	// sender, and a message, so that tiny messages cannot exceed the bounds.
+	sessionOverhead, messageOverhead = 512, 64
+	// maxHeadBytes bounds the beginning of a message in which its session's id is looked for. The
+	// sender's token comes first, and has a few KB at most.
+	maxHeadBytes = 32 << 10
+	// noSession stands for the session of all messages that have none, such as a link's negotiation.
+	noSession sessionID = -1
+)
+
+// sessionID is the id of a session of SLIM, which is the same for all its members.
+type sessionID int64
+
+// sessionOf returns the session of a message, of which head is the beginning. isKnown is false if that
+// shows none.
+func sessionOf(head []byte) (_ sessionID, isKnown bool) {
+	if p, ok := readHead(head); ok {
+		return sessionID(p.SessionID), true
+	}
+	return noSession, false
+}
+
+// senderName is the name of a service, without an instance id, as the hashes of its three components.
+type senderName = [3]uint64
+
+// senderOf returns the service that has sent a message, or the zero name if head shows none.
+func senderOf(head []byte) senderName {
+	p, _ := readHead(head)
+	routing, _ := p.Routing()
+	name, _ := routing.Source.Decode()
+	return name.Hashes
+}
+
+func readHead(head []byte) (_ messages.Publication, ok bool) {
+	if len(head) <= messages.PrefixBytes {
+		return messages.Publication{}, false
+	}
+	return messages.ReadPublication(head[:min(len(head), maxHeadBytes)])
+}
 
 // message is a waiting message. Its bytes are in its session's fifo.
 type message struct {
@@ -16,21 +55,21 @@ type message struct {
 	arrivedAt time.Time
 }
 
-// session has the waiting messages of one session of SLIM, oldest first.
+// session has the waiting messages of one session of SLIM, oldest first. Its weight is droppableMemory.
 type session struct {
-	id       uint32
+	rank
+	id       sessionID
+	sender   *sender
 	messages []message
 	bytes    fifo
 	// hasBegun is true while the first message is partly handed on. That message cannot be dropped.
 	hasBegun bool
-	// balance is how many bytes the session may still send in its turn. A long message makes it negative.
+	// turn is the session's place in queue.turns. balance is how many bytes it may still send in its
+	// turn; a long message makes that negative.
+	turn    *list.Element
 	balance int
-
 	// charged is the memory that the queue has counted for the session.
 	charged int
-	// turn and heapIndex are the session's places in queue.turns and queue.bySize.
-	turn      *list.Element
-	heapIndex int
 }
 
 func (s *session) memory() int {
@@ -40,34 +79,21 @@ func (s *session) memory() int {
 	return sessionOverhead + len(s.messages)*messageOverhead + len(s.bytes.blocks)*blockBytes
 }
 
-// droppableBytes returns the size of the messages of which nothing has been handed on.
-func (s *session) droppableBytes() int {
-	if s.hasBegun {
-		return s.bytes.length - s.messages[0].size
+// droppableMemory is the memory of the messages of which nothing has been handed on.
+func (s *session) droppableMemory() int {
+	switch {
+	case !s.hasBegun:
+		return s.memory()
+	case len(s.messages) == 1:
+		return 0
 	}
-	return s.bytes.length
+	return s.memory() - s.messages[0].size
 }
 
-// sessionHeap is a heap.Interface whose first session has the most droppable bytes.
-type sessionHeap []*session
-
-func (h sessionHeap) Len() int           { return len(h) }
-func (h sessionHeap) Less(i, j int) bool { return h[i].droppableBytes() > h[j].droppableBytes() }
-
-func (h sessionHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].heapIndex, h[j].heapIndex = i, j
-}
-
-func (h *sessionHeap) Push(x any) {
-	s := x.(*session)
-	s.heapIndex, *h = len(*h), append(*h, s)
-}
-
-func (h *sessionHeap) Pop() any {
-	last := len(*h) - 1
-	s := (*h)[last]
-	(*h)[last] = nil
-	*h = (*h)[:last]
-	return s
+// sender has the sessions in which one service has sent the first waiting message. Its weight is the sum
+// of theirs, so that a client which floods with many small sessions loses its own messages.
+type sender struct {
+	rank
+	name     senderName
+	sessions ranking[*session]
 }

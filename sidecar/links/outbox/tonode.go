@@ -77,7 +77,7 @@ func (c *Conn) appendControl(out []byte, u unit) ([]byte, error) {
 	case u.Type == frames.Headers && u.Stream != c.stream:
 		return out, errSecondStream
 	case u.Type == frames.Reset && u.Stream == c.stream:
-		c.queue.close()
+		c.discardOutbox()
 	}
 	return u.appendTo(out), nil
 }

@@ -74,7 +74,9 @@ func (m *Meter) untrack(group string, c *conn) {
 	if lost := c.outboxState().Lost; lost > 0 {
 		m.log.Warn("messages that waited for a group are lost with its connection", "group", group, "messages", lost)
 	}
-	if n.conns = slices.DeleteFunc(n.conns, func(other *conn) bool { return other == c }); len(n.conns) == 0 {
+	n.conns = slices.DeleteFunc(n.conns, func(other *conn) bool { return other == c })
+	m.recordDrops(group, n, n.takeSample())
+	if len(n.conns) == 0 {
 		if n.stalls[received] || n.stalls[sent] {
 			m.log.Info("the stall of a group has ended with its connection", "group", group)
 		}
@@ -103,7 +105,7 @@ func (m *Meter) sampleAll() {
 		if len(n.conns) > 0 {
 			n.history.add(n.takeSample())
 			m.logStallChanges(group, n)
-			m.recordDrops(group, n)
+			m.recordDrops(group, n, n.history.latest())
 		} else if time.Since(n.endedConnTotals.at) > totalsLifetime {
 			delete(m.neighbours, group)
 		}
@@ -137,11 +139,11 @@ func (m *Meter) logStallChanges(group string, n *neighbour) {
 	}
 }
 
-// recordDrops notes the drops of the latest sample, and logs the first after a quiet time.
-func (m *Meter) recordDrops(group string, n *neighbour) {
+// recordDrops notes the drops of a sample, and logs the first after a quiet time.
+func (m *Meter) recordDrops(group string, n *neighbour, sample neighbourSample) {
 	wasQuiet := n.drops.count() == 0
-	if n.drops.record(n.history.latest().outbox.Dropped); wasQuiet && n.drops.count() > 0 {
-		m.log.Warn("dropping messages for a group, since its outbox is full", "group", group)
+	if n.drops.record(sample.outbox.Dropped); wasQuiet && n.drops.count() > 0 {
+		m.log.Warn("dropping messages for a group that does not take them", "group", group)
 	}
 }
 
@@ -164,7 +166,7 @@ func (n *neighbour) outboxReport() *slimcppb.Outbox {
 	state := n.history.latest().outbox
 	return &slimcppb.Outbox{
 		Messages: uint64(state.Messages), Bytes: uint64(state.Bytes), WaitSeconds: uint32(state.Wait / time.Second),
-		HasRoom: !state.HoldsBack, DroppedMessages: state.Dropped, RecentlyDropped: n.drops.count(),
+		HoldsBack: state.HoldsBack, DroppedMessages: state.Dropped, RecentlyDropped: n.drops.count(),
 	}
 }
 

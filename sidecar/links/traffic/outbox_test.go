@@ -59,16 +59,17 @@ func TestDropsAreRecentForFiveMinutesAndOutlastAConnection(t *testing.T) {
 		}
 		l.hold(outbox.State{Dropped: 3}, 4*time.Minute)
 		l.hold(outbox.State{Messages: 2, Bytes: 700, Wait: 2500 * time.Millisecond, HoldsBack: true, Dropped: 5}, time.Second)
-		want(&slimcppb.Outbox{Messages: 2, Bytes: 700, WaitSeconds: 2, DroppedMessages: 5, RecentlyDropped: 5})
-		l.hold(outbox.State{Dropped: 5, Lost: 2}, 0)
+		want(&slimcppb.Outbox{Messages: 2, Bytes: 700, WaitSeconds: 2, HoldsBack: true, DroppedMessages: 5, RecentlyDropped: 5})
+		l.outbox.Store(&outbox.State{Dropped: 6, Lost: 2})
 		l.end()
+		<-time.After(time.Minute)
 		l.connect()
-		l.hold(outbox.State{}, 5*time.Minute-2*time.Second)
-		want(&slimcppb.Outbox{HasRoom: true, DroppedMessages: 5, RecentlyDropped: 5})
+		l.hold(outbox.State{}, 4*time.Minute-time.Second)
+		want(&slimcppb.Outbox{DroppedMessages: 6, RecentlyDropped: 6})
 		l.hold(outbox.State{}, 2*time.Second)
-		want(&slimcppb.Outbox{HasRoom: true, DroppedMessages: 5})
+		want(&slimcppb.Outbox{DroppedMessages: 6})
 		l.hold(outbox.State{Dropped: 1}, time.Second)
-		want(&slimcppb.Outbox{HasRoom: true, DroppedMessages: 6, RecentlyDropped: 1})
+		want(&slimcppb.Outbox{DroppedMessages: 7, RecentlyDropped: 1})
 		if log := l.log.String(); strings.Count(log, "dropping messages") != 2 || !strings.Contains(log, "lost with its connection: group=rome messages=2") {
 			t.Errorf("the log is:\n%s", log)
 		}

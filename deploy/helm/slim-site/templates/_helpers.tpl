@@ -111,8 +111,11 @@ Takes the root, and the live Deployment, which is empty for a new site and when 
 {{- define "slim-site.sidecarResources" -}}
 {{- $resources := deepCopy (.Values.sidecar.resources | default dict) }}
 {{- if and $resources.requests (not (hasKey $resources.requests "memory")) }}
-{{- $hasOutboxes := and .Values.links.externalEndpoint (not .Values.links.certificateSecret) }}
-{{- $_ := set $resources.requests "memory" (ternary "320Mi" "64Mi" (and (not (not $hasOutboxes)) (not ($resources.limits).memory))) }}
+{{- $memory := "64Mi" }}
+{{- if and .Values.links.externalEndpoint (not .Values.links.certificateSecret) (not ($resources.limits).memory) }}
+{{- $memory = "384Mi" }}
+{{- end }}
+{{- $_ := set $resources.requests "memory" $memory }}
 {{- end }}
 {{- toJson $resources }}
 {{- end }}

@@ -16,6 +16,8 @@
 #   upstream     a restart, a cold start and a new route, beside upstream's control plane; needs Rust once
 #   links        a link of real nodes: with mTLS by the sidecar or the node, with the guard, with single threads;
 #                its cases are before, tls, guard and threads
+#   outboxes     the memory of a hub's sidecar with 200 links, of which 20 are stalled; its cases are
+#                unlimited and, as root, 512MiB and 128MiB
 #   calls        the time of a real application's call to another site, beside that of its path; as root
 #   first        a new real client's time to its first answer, with replicas 80 ms away; as root
 #   clients      how long new real clients wait when the leader goes; as root
@@ -50,6 +52,7 @@ upstream)
   run Upstream -tags interop ./test/interop -releases 3 -upstream "$program"
   ;;
 links) run Links -tags e2e ./test/scale ;;
+outboxes) run Outboxes -tags e2e ./test/scale ;;
 calls) run Calls -tags drills ./test/drills ;;
 first) run FirstAnswer -tags drills ./test/drills ;;
 clients) run NewClients -tags drills ./test/drills ;;

@@ -4,12 +4,8 @@ package scale_test
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -46,17 +42,7 @@ func (r *run) holdByProcess(binaries process.Binaries, node *simulator.NodeOptio
 	endpoints = slices.Concat(endpoints[first:], endpoints[:first])
 	s := startSidecar(r, binaries, fmt.Sprintf("controller: {endpoint: %q}", strings.Join(endpoints, ",")))
 	r.metered = append(r.metered, s)
-	own, err := tls.LoadX509KeyPair(filepath.Join(s.dir, "node.pem"), filepath.Join(s.dir, "node.key"))
-	if err != nil {
-		r.Fatal(err)
-	}
-	ca, err := os.ReadFile(filepath.Join(s.dir, "ca.pem"))
-	if err != nil {
-		r.Fatal(err)
-	}
-	node.Servers = []simulator.Server{{s.listen}}
-	node.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{own}, NextProtos: []string{"h2"}}
-	node.TLS.RootCAs.AppendCertsFromPEM(ca)
+	s.attach(r, node)
 }
 
 // holdInProcess gives a node a sidecar of this version. The sidecars' attempts go to the replicas in turn.

@@ -3,12 +3,15 @@
 package scale_test
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -28,6 +31,21 @@ func startSidecar(tb testing.TB, binaries process.Binaries, settings string) *si
 		return strings.Contains(line.Text, "waiting for the node")
 	})
 	return s
+}
+
+// attach makes a simulated node connect to the sidecar.
+func (s *sidecarProcess) attach(tb testing.TB, node *simulator.NodeOptions) {
+	own, err := tls.LoadX509KeyPair(filepath.Join(s.dir, "node.pem"), filepath.Join(s.dir, "node.key"))
+	if err != nil {
+		tb.Fatal(err)
+	}
+	ca, err := os.ReadFile(filepath.Join(s.dir, "ca.pem"))
+	if err != nil {
+		tb.Fatal(err)
+	}
+	node.Servers = []simulator.Server{{s.listen}}
+	node.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{own}, NextProtos: []string{"h2"}}
+	node.TLS.RootCAs.AppendCertsFromPEM(ca)
 }
 
 func fileWith(tb testing.TB, text string) string {

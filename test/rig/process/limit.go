@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// limitScript starts slim-cp. A replica first enters a control group of its own, with a limit of memory.
+// limitScript starts slim-cp. A replica or a sidecar first enters a control group of its own, with a limit of memory.
 const limitScript = `#!/bin/sh -e
-if [ "$1" = serve ]; then
+if [ "$1" = serve ] || [ "$1" = sidecar ]; then
   group='%s'$$
   mkdir "$group"
   echo %d >"$group/%s"
@@ -19,7 +19,7 @@ fi
 exec '%s' "$@"
 `
 
-// LimitedTo returns binaries whose replicas each run under a limit of memory. It needs Linux and root.
+// LimitedTo returns binaries whose replicas and sidecars each run under a limit of memory. It needs Linux and root.
 func (b Binaries) LimitedTo(tb testing.TB, mebibytes int) Binaries {
 	tb.Helper()
 	own, err := os.ReadFile("/proc/self/cgroup")

@@ -90,5 +90,5 @@ func (g *guideLab) expectRestoreToNameAccess() {
 			}
 		}
 	}
-	g.shell(g.desk, "slim-cp topology apply platform.yaml; slim-cp status --strict --wait")
+	g.shell(g.desk, "slim-cp topology apply platform.yaml --force; slim-cp status --strict --wait")
 }

@@ -174,6 +174,9 @@ var metricsHead = strings.ReplaceAll(`# Metrics
 const metricsMiddle = "\nEach listener with TLS adds the gauge `slimcp_tls_certificate_expiry_timestamp_seconds`.\n" +
 	"\n## Traffic\n\nThe counters `slimcp_link_messages_total` and `slimcp_link_bytes_total` have [the traffic of links](monitor.md#traffic). " +
 	"Their labels `from` and `to` are groups, and `node_id` is the node whose sidecar counts. A link whose traffic is unknown has no series.\n" +
+	"\nWith the same labels, the gauges `slimcp_link_outbox_bytes` and `slimcp_link_outbox_wait_seconds` have what waits in " +
+	"[a hub's outbox](limits.md#slow-consumers-and-backpressure) for a site, and the age of its oldest message. " +
+	"The counter `slimcp_link_dropped_messages_total` has that outbox's drops.\n" +
 	"\nThe counter `slimcp_guard_refusals_total` has what [the guard](tenants.md#the-guard) refuses, by `node_id`, `tenant`, " +
 	"[`reason`](troubleshooting.md#a-tenant-is-refused) and `mode`. No alert uses it, since a tenant could then page you.\n" + `
 ## Raft

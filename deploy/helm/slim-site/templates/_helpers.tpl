@@ -110,7 +110,7 @@ Takes the root, and the live Deployment, which is empty for a new site and when 
 {{/* The sidecar's resources. One that accepts links has outboxes, which keep within a limit by themselves. */}}
 {{- define "slim-site.sidecarResources" -}}
 {{- $resources := deepCopy (.Values.sidecar.resources | default dict) }}
-{{- if and $resources.requests (not (hasKey $resources.requests "memory")) }}
+{{- if eq (toJson ($resources.requests).memory) `""` }}
 {{- $memory := "64Mi" }}
 {{- if and .Values.links.externalEndpoint (not .Values.links.certificateSecret) (not ($resources.limits).memory) }}
 {{- $memory = "384Mi" }}

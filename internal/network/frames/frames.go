@@ -16,9 +16,10 @@ const (
 	MaxWindow = 1<<31 - 1
 	// MaxFrameBytes is the largest payload of a frame that every endpoint must accept.
 	MaxFrameBytes = 16 << 10
-	// SettingBytes is the size of one entry of a SETTINGS frame, and IncrementBytes that of a
-	// WINDOW_UPDATE's payload.
-	SettingBytes, IncrementBytes = 6, 4
+	// SettingBytes is the size of one entry of a SETTINGS frame.
+	SettingBytes = 6
+	// IncrementBytes is the size of a WINDOW_UPDATE's payload.
+	IncrementBytes = 4
 	// SettingInitialWindow identifies the setting for the initial flow-control window of each stream.
 	SettingInitialWindow = 0x4
 )

@@ -167,7 +167,8 @@ func returnNotes(view *fsm.View, group, local string, now time.Time) []string {
 	for _, lockout := range view.Lockouts(now) {
 		isAllowed := lockout.GetGroup() == group && (local == "" || lockout.GetNodeId() == fsm.NodeID(group, local))
 		if isAllowed && fsm.IsRetrying(lockout, now) {
-			trying = append(trying, fmt.Sprintf("node %s from %s was trying to register, and returns if it still runs", lockout.GetNodeId(), lockout.GetAddress()))
+			trying = append(trying, fmt.Sprintf("node %s from %s was trying to register, and returns if it still runs",
+				lockout.GetNodeId(), lockout.GetAddress()))
 		}
 	}
 	return append(truncateLines(trying, maxWarningsPerKind),

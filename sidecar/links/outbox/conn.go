@@ -86,7 +86,7 @@ type State struct {
 	LacksCredit bool
 	// HoldsBack is true if the outbox is full, and makes the node wait.
 	HoldsBack bool
-	// Dropped counts the messages for which there was no room, or which waited for a hung site when the
+	// Dropped counts the messages for which there was no room, or which waited for a slow site when the
 	// link ended. Lost counts the others that waited then.
 	Dropped, Lost uint64
 }

@@ -11,6 +11,8 @@ import (
 	"golang.org/x/net/http2"
 
 	"github.com/slim-cp/slim-cp/internal/network/frames"
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 // These are sessions.
@@ -23,6 +25,19 @@ func TestNothingIsStoredWhileNothingWaits(t *testing.T) {
 		}
 		if l.missing(); !l.queue.stepBeganAt.IsZero() {
 			t.Error("a message has gone through the queue")
+		}
+	})
+}
+
+func TestMessageBehindTheNodesCreditIsNotStored(t *testing.T) {
+	withLink(t, func(t *testing.T, l *link) {
+		l.pour(bulk, 1, kB, kB) // The goroutine that reads ahead learns by this that it may end.
+		message := linkwire.Message{Kind: linkwire.Data, Session: chat, Bytes: kB}.Encode()
+		l.with(func() { l.sent[chat] = [][]byte{message} })
+		header := frames.Header{Length: len(message), Type: frames.Data, Stream: 1}
+		must.Value(l.socket.Write(append(header.AppendTo(frames.AppendWindowUpdate(nil, 0, kB)), message...)))
+		if missing := l.missing(); len(missing) > 0 || !l.queue.stepBeganAt.IsZero() {
+			t.Errorf("missing: %v; a backlog began at %v", missing, l.queue.stepBeganAt)
 		}
 	})
 }
@@ -218,6 +233,23 @@ func TestWhatAHungSiteNeverTookCountsAsDropped(t *testing.T) {
 			t.Errorf("%d messages have waited, and the outbox has %+v", waiting, state)
 		}
 	})
+}
+
+// The fleet's status tells of drops, and so of a backlog that a link's end has cost. A dead line has findings of its own.
+func TestWhatWaitedForALineCountsAsDroppedUnlessItIsDead(t *testing.T) {
+	for rate, isDropped := range map[int]bool{100 * kB: true, 1: false} {
+		withLink(t, func(t *testing.T, l *link) {
+			l.with(func() { l.lineRate = rate })
+			l.pour(bulk, 300, 10*kB, 10*MB)
+			<-time.After(2 * stepTime)
+			waiting := uint64(l.State().Messages)
+			_ = l.Close()
+			if state := l.State(); waiting == 0 || state.Dropped+state.Lost != waiting || (state.Dropped > 0) != isDropped {
+				t.Errorf("at %d B/s, %d messages have waited, and the outbox has %+v", rate, waiting, state)
+			}
+			<-time.After(24 * time.Hour) // The site's last read ends.
+		})
+	}
 }
 
 func TestWhatNoNodeWritesIsRefused(t *testing.T) {

@@ -11,12 +11,18 @@ type pace struct {
 	stepBeganAt     time.Time
 	stepTaken       int
 	wasLastStepSlow bool
+	lastTakenAt     time.Time
 }
 
 func (p *pace) recordTaken(bytes int) {
-	if p.stepTaken += bytes; p.stepTaken >= stepBytes {
-		*p = pace{stepBeganAt: time.Now(), wasLastStepSlow: time.Since(p.stepBeganAt) > stepTime}
+	if bytes == 0 {
+		return
 	}
+	now := time.Now()
+	if p.stepTaken += bytes; p.stepTaken >= stepBytes {
+		*p = pace{stepBeganAt: now, wasLastStepSlow: now.Sub(p.stepBeganAt) > stepTime}
+	}
+	p.lastTakenAt = now
 }
 
 func (p *pace) isSlow(now time.Time) bool {
@@ -71,12 +77,14 @@ func (q *queue) lacksRoom(isFull func() bool) bool {
 	return true
 }
 
-// close discards the waiting messages and all later ones. They count as dropped if the site hangs, and
-// otherwise as lost with the link.
+// close discards the waiting messages and all later ones. They count as dropped if they waited because
+// the site hangs or its line is slow. If the site was keeping up, or its line is dead, they are lost with the link.
 func (q *queue) close(lacksCredit bool) {
 	q.pool.mu.Lock()
 	defer q.pool.mu.Unlock()
-	q.discard(lacksCredit && q.isSlow(time.Now()))
+	now := time.Now()
+	isLineAlive := now.Sub(q.lastTakenAt) < stepTime
+	q.discard(q.isSlow(now) && (lacksCredit || isLineAlive))
 }
 
 func (q *queue) discard(countsAsDropped bool) {

@@ -15,7 +15,7 @@ const bufferBytes = 64 << 10
 var buffers = sync.Pool{New: func() any { return new(make([]byte, bufferBytes)) }}
 
 // readDirectly reads the node into p, and returns how many bytes at its start are ready for the site.
-// The others wait. The caller holds c.mu.
+// The others wait. The caller holds c.mu, and has handed on all that waited.
 func (c *Conn) readDirectly(p []byte) int {
 	// The rest of a frame gets a header of its own. With room for that, the messages stay where they are.
 	in, out := p, p[:0]
@@ -26,12 +26,14 @@ func (c *Conn) readDirectly(p []byte) int {
 	n, err := c.readNode(in)
 	c.isNodeRead = false
 	if err == nil {
+		isNext := true
 		err = c.fromNode.split(in[:n], func(u unit) error {
-			if c.mayPass(u) {
+			if isNext && c.mayPass(u) {
 				c.pass(u.bytes)
 				out = u.appendTo(out)
 				return nil
 			}
+			isNext = isNext && u.Type == frames.WindowUpdate // Messages may overtake credit, which a busy node gives often.
 			return c.keep(u)
 		})
 	}
@@ -57,11 +59,10 @@ func (c *Conn) awaitMemory() {
 	}
 }
 
-// mayPass reports whether a unit has bytes of messages that can go to the site at once.
+// mayPass reports whether a unit has bytes of messages for which the site has given credit.
 func (c *Conn) mayPass(u unit) bool {
 	isMessages := u.Type == frames.Data && u.Stream == c.stream && !u.EndsStream()
-	isNext := !c.hasBacklog && len(c.control) == 0
-	return isMessages && isNext && u.Length <= c.siteCredit.available()
+	return isMessages && u.Length <= c.siteCredit.available()
 }
 
 // pass accounts for bytes of messages that go to the site at once.

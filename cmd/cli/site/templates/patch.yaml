@@ -11,7 +11,12 @@
       # leaves its Services and its peers. So no probe depends on the control plane.
       startupProbe: {httpGet: {path: /readyz, port: 46361}, periodSeconds: 1, failureThreshold: 60}
       livenessProbe: {httpGet: {path: /livez, port: 46361}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+{{- if .LinkListen}}
+      # A hub's sidecar keeps up to 256 MiB of messages for slow sites.
+      resources: {requests: {cpu: 10m, memory: 384Mi}}
+{{- else}}
       resources: {requests: {cpu: 10m, memory: 64Mi}}
+{{- end}}
       securityContext:
         runAsNonRoot: true
         readOnlyRootFilesystem: true

@@ -46,12 +46,12 @@ func (loneReplica) otherLeaderCouldHelp(context.Context) bool          { return 
 // The methods below implement memberChanges. A lone replica has bootstrapped its own cluster, and stays
 // its only member.
 
-func (loneReplica) init(context.Context) error            { return nil }
-func (loneReplica) join(context.Context, string) error    { return errLoneMembership }
-func (loneReplica) leave(context.Context) error           { return errLoneMembership }
-func (loneReplica) remove(context.Context, string) error  { return errLoneMembership }
-func (loneReplica) promote(context.Context, string) error { return errLoneMembership }
-func (loneReplica) demote(context.Context, string) error  { return errLoneMembership }
+func (loneReplica) init(context.Context) error                    { return nil }
+func (loneReplica) join(context.Context, string) error            { return errLoneMembership }
+func (loneReplica) leave(context.Context, *slimcppb.Caller) error { return errLoneMembership }
+func (loneReplica) remove(context.Context, string) error          { return errLoneMembership }
+func (loneReplica) promote(context.Context, string) error         { return errLoneMembership }
+func (loneReplica) demote(context.Context, string) error          { return errLoneMembership }
 func (loneReplica) transferLeadership(context.Context, string) (string, error) {
 	return "", errLoneMembership
 }

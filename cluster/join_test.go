@@ -138,7 +138,7 @@ func TestLeaveWithAnUnknownOutcome(t *testing.T) {
 		defer unblock()
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		if err := c.Leave(ctx); !errors.Is(err, cluster.ErrUnknownOutcome) || errors.Is(err, cluster.ErrMembership) {
+		if err := c.Leave(ctx, nil); !errors.Is(err, cluster.ErrUnknownOutcome) || errors.Is(err, cluster.ErrMembership) {
 			t.Errorf("leave: %v", err)
 		}
 		unblock()

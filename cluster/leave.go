@@ -13,7 +13,7 @@ import (
 // leave requests the leader to remove this replica. The removal itself often breaks the request: the
 // leader closes the connections of a removed replica, and refuses its next call. So leave also succeeds
 // if this replica has stopped with ErrRemoved.
-func (m *membership) leave(ctx context.Context) error {
+func (m *membership) leave(ctx context.Context, from *slimcppb.Caller) error {
 	ctx, cancel := withDefaultDeadline(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.life.ctx, cancel)()
@@ -21,7 +21,7 @@ func (m *membership) leave(ctx context.Context) error {
 	var unknownOutcome error // the error of an earlier request whose outcome is not known
 	m.leaderWatch.retryUntil(ctx, func() bool {
 		if err = m.stepDown(ctx); err == nil {
-			err = m.requestOwnRemoval(ctx)
+			err = m.requestOwnRemoval(ctx, from)
 		}
 		if errors.Is(err, ErrUnknownOutcome) {
 			unknownOutcome = err
@@ -53,10 +53,11 @@ func (m *membership) stepDown(ctx context.Context) error {
 	return err
 }
 
-func (m *membership) requestOwnRemoval(ctx context.Context) error {
+func (m *membership) requestOwnRemoval(ctx context.Context, from *slimcppb.Caller) error {
+	request := &slimcppb.ReleaseRequest{ReplicaId: m.raft.ownID, Caller: from}
 	return m.leaderClient.Call(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		return callMember(ctx, conn, func(header grpc.CallOption) error {
-			_, err := slimcppb.NewReplicaServiceClient(conn).Release(ctx, &slimcppb.ReleaseRequest{ReplicaId: m.raft.ownID}, header)
+			_, err := slimcppb.NewReplicaServiceClient(conn).Release(ctx, request, header)
 			return err
 		})
 	})

@@ -40,7 +40,7 @@ func TestAReplicaThatHasLeftSaysSoWhateverBecameOfItsRequest(t *testing.T) {
 				e.waitVoters("a", "b", "c", "d")
 				e.waitRecorded("c")
 				c, began := e.replicas["c"], time.Now()
-				if err := c.Leave(t.Context()); err != nil || time.Since(began) > 9*time.Second {
+				if err := c.Leave(t.Context(), nil); err != nil || time.Since(began) > 9*time.Second {
 					t.Errorf("leave took %s: %v", time.Since(began), err)
 				}
 				waitDone(t, c)
@@ -58,7 +58,7 @@ func TestAReplicaThatIsElectedWhileItLeavesHandsOver(t *testing.T) {
 		e.form("a", "b", "c", "d")
 		bubble.PassAndSettle(time.Second)
 		e.kill("a")
-		if err := e.replicas["b"].Leave(t.Context()); err != nil { // It is the one that stands early.
+		if err := e.replicas["b"].Leave(t.Context(), nil); err != nil { // It is the one that stands early.
 			t.Errorf("leave: %v", err)
 		}
 	})

@@ -18,7 +18,7 @@ func TestALoneReplicaRefusesChangesOfMembers(t *testing.T) {
 		replica, ctx := start(t, cluster.Options{}), t.Context()
 		_, transfer := replica.TransferLeadership(ctx, "")
 		for what, err := range map[string]error{
-			"join": replica.Join(ctx, "b:1"), "leave": replica.Leave(ctx), "remove": replica.Remove(ctx, "cp"),
+			"join": replica.Join(ctx, "b:1"), "leave": replica.Leave(ctx, nil), "remove": replica.Remove(ctx, "cp"),
 			"promote": replica.Promote(ctx, "cp"), "demote": replica.Demote(ctx, "cp"), "transfer": transfer,
 		} {
 			if !errors.Is(err, cluster.ErrMembership) || !strings.Contains(err.Error(), "no cluster section") {
@@ -72,10 +72,14 @@ func TestLeaveWhoseAnswerIsLost(t *testing.T) {
 				frozen <- e.network.freezeLink("c", "a")
 			}
 		})
-		if err := e.replicas["c"].Leave(t.Context()); err != nil {
+		if err := e.replicas["c"].Leave(t.Context(), &slimcppb.Caller{Identity: "alice", Action: "leave cluster"}); err != nil {
 			t.Errorf("leave: %v", err)
 		}
 		(<-frozen)()
+		eventually(t, "the audit list has the departure once", func() bool {
+			changes := e.replicas["b"].View().History()
+			return len(changes) == 1 && changes[0].Identity == "alice"
+		})
 		e.kill("c")
 		stopped, err := datadir.LockStopped(e.dirs["c"])
 		if err != nil {

@@ -207,7 +207,7 @@ func TestLeaveHandsOverAndStops(t *testing.T) {
 		e.form("a", "b", "c")
 		leader := e.leader()
 		leaving := e.replicas[leader]
-		if err := leaving.Leave(t.Context()); err != nil {
+		if err := leaving.Leave(t.Context(), nil); err != nil {
 			t.Fatal(err)
 		}
 		waitDone(t, leaving)
@@ -231,7 +231,7 @@ func TestTheOnlyMemberIsToldSo(t *testing.T) {
 		a := e.replicas["a"]
 		_, err := a.TransferLeadership(t.Context(), "")
 		for how, err := range map[string]error{
-			"leave": a.Leave(t.Context()), "remove": a.Remove(t.Context(), "a"), "demote": a.Demote(t.Context(), "a"), "transfer": err,
+			"leave": a.Leave(t.Context(), nil), "remove": a.Remove(t.Context(), "a"), "demote": a.Demote(t.Context(), "a"), "transfer": err,
 		} {
 			if !errors.Is(err, cluster.ErrMembership) || !strings.Contains(err.Error(), "is the only member of its cluster: have another replica join first") {
 				t.Errorf("%s: %v", how, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/telemetry/progress"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -40,6 +41,7 @@ type Replica struct {
 	reachability  peers.Reachability
 	stateHashes   stateHashes
 	scrubber      *logScrubber
+	applying      *progress.Step
 	draining      atomic.Bool
 	joinObstacles atomic.Pointer[joinObstacles]
 
@@ -109,6 +111,9 @@ func (r *Replica) Done() <-chan struct{} { return r.life.ctx.Done() }
 // ErrWrongCluster, ErrRemoved, ErrDuplicate, ErrTransferStuck, ErrRestoreOpen, ErrWorkStuck and
 // ErrNotApplying. It is nil for a replica that runs or was shut down.
 func (r *Replica) Err() error { return r.life.failure() }
+
+// ApplyingFor returns for how long the state has been applying one batch of entries, or 0.
+func (r *Replica) ApplyingFor() time.Duration { return r.applying.Elapsed() }
 
 // ReplicaID returns the id that was generated when the data directory was created: the name and eight
 // hexadecimal digits.

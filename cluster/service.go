@@ -77,10 +77,26 @@ func (s replicaService) Release(ctx context.Context, request *slimcppb.ReleaseRe
 	if caller := CallerReplica(ctx); caller != request.GetReplicaId() {
 		return nil, membershipErrorToStatus(refusef("%s asks to remove %s", caller, peer.Shorten(request.GetReplicaId())))
 	}
+	// The removal often breaks the request. It must end all the same, and be added to the audit list.
+	ctx, cancel := withDefaultDeadline(context.WithoutCancel(ctx))
+	defer cancel()
 	if err := s.membership.remove(ctx, request.GetReplicaId()); err != nil {
 		return nil, membershipErrorToStatus(err)
 	}
+	if request.GetCaller() != nil {
+		s.auditDeparture(ctx, request)
+	}
 	return &slimcppb.ReleaseResponse{}, nil
+}
+
+// auditDeparture adds to the audit list who has made a replica leave. That replica may stop before it
+// has the answer, and may repeat its request.
+func (s replicaService) auditDeparture(ctx context.Context, request *slimcppb.ReleaseRequest) {
+	if err := s.leader.proposeInCurrentTerm(ctx, &slimcppb.Command{
+		RequestId: "leave " + request.GetReplicaId(), Caller: request.GetCaller(), Payload: &slimcppb.Command_Note{Note: &slimcppb.Note{}},
+	}); err != nil {
+		s.life.logger.Info("change is not in the history", "action", request.GetCaller().GetAction(), "error", err)
+	}
 }
 
 // Farewell stops this replica when the leader notifies it that it was removed. The method keeps its

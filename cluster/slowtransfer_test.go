@@ -138,7 +138,7 @@ func TestLeaveAfterATransferThatTimedOut(t *testing.T) {
 		defer e.network.freezeLink("b", "a")()
 		votes.arm()
 
-		err := e.replicas["a"].Leave(t.Context())
+		err := e.replicas["a"].Leave(t.Context(), nil)
 		if err == nil || !strings.Contains(err.Error(), "transfer") || errors.Is(err, cluster.ErrUnknownOutcome) {
 			t.Errorf("leave: %v", err)
 		}

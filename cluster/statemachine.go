@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/telemetry/progress"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -41,6 +42,9 @@ type stateMachine struct {
 
 	// onOwnSnapshot, if not nil, is called with the id of each snapshot that is taken of this state.
 	onOwnSnapshot func(id string)
+
+	// applying is the batch that the store applies at present.
+	applying progress.Step
 
 	mu         sync.Mutex // held while the state changes, since replayCommitted runs beside Raft
 	leaderTerm uint64
@@ -110,9 +114,11 @@ func (m *stateMachine) apply(logs []*raft.Log) []any {
 		positions = append(positions, i)
 	}
 	if len(batch) > 0 {
+		m.applying.Begin()
 		for i, results := range m.store.ApplyBatch(batch) {
 			responses[positions[i]] = results
 		}
+		m.applying.End()
 	}
 	if err := m.store.Fatal(); err != nil {
 		m.stop(fmt.Errorf("%w: %w", ErrUnknownSchema, err))

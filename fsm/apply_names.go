@@ -26,12 +26,22 @@ func (a *applier) announce(command *slimcppb.Announce) Result {
 		}
 		switch {
 		case !change.GetWithdraw():
+			if change.GetReplay() && !session.HasSidecar && a.hasOutlastedSession(name, node.ID, session) {
+				a.acquitOfCrash(node.ID)
+			}
 			a.addAnnouncer(name, node, session.Epoch, change.GetReplay())
 		case !change.GetEarly():
 			a.withdraw(name, node, session.Epoch)
 		}
 	}
 	return Result{}
+}
+
+// hasOutlastedSession reports whether a node has announced a name in an earlier session too. If it repeats
+// that name at once, it has only reconnected.
+func (a *applier) hasOutlastedSession(name Name, nodeID string, session Session) bool {
+	record, at, ok := a.findAnnouncer(name, nodeID)
+	return ok && record.Announcers[at].Epoch < session.Epoch
 }
 
 // advanceSessionSequence looks up the session of an Announce or ClaimLink, and stores the command's sequence
@@ -149,11 +159,11 @@ func (a *applier) applyRouteListAudit(node *Node, audit *slimcppb.Audit) {
 		}
 		a.addAnnouncer(name, node, session.Epoch, true)
 	}
-	var ended []Name
+	var ended []endedInstance
 	for _, message := range audit.GetAbsent() {
 		if record, at, ok := find(message); ok && record.Announcers[at].SaidAt <= audit.GetAsked() {
 			if a.endedWithRestart(node, record.Announcers[at]) && a.isServing(record.Name, record.Announcers[at]) {
-				ended = append(ended, record.Name)
+				ended = append(ended, endedInstance{record.Name, record.Announcers[at]})
 			}
 			a.removeAnnouncer(record, at)
 		}

@@ -97,7 +97,8 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 	var detailsBefore []ConnectionDetail
 	if known {
 		*node = *old
-		detailsBefore, node.Lost = old.Details, a.servicesStillLost(old)
+		detailsBefore = old.Details
+		node.Lost, node.Crash = a.lossesAfterRegistration(old, session, command.GetFollowsCleanStop())
 	}
 	node.Sessions = append(slices.Clone(node.Sessions), session)
 	slices.SortFunc(node.Sessions, func(a, b Session) int {
@@ -142,6 +143,9 @@ func (a *applier) applySessionLost(command *slimcppb.SessionLost) Result {
 	}
 	a.applyNodeGone(command.GetGoneNodeId(), name)
 	a.endSession(name, command.GetReason())
+	if command.GetGoneNodeId() != "" && !command.GetNodeFailed() {
+		a.applyCleanStop(command.GetGoneNodeId(), name)
+	}
 	if command.GetGoodbye() {
 		a.applyGoodbye(command.GetGoneNodeId(), name)
 	}
@@ -181,6 +185,7 @@ func (a *applier) endSession(name SessionName, reason slimcppb.LossReason) {
 		if a.meta.ActiveSchema >= lastCredentialSchema {
 			node.LastSession.Credential = before.Credential
 		}
+		node.LastSession.Failed, node.Crash.Lost = a.looksLikeCrash(before, reason), old.LostInCrash(a.now())
 		node.Silent = false
 	} else if newest.Name != before.Name {
 		a.setCommandSession(&node, newest)
@@ -234,7 +239,7 @@ func (a *applier) departNode(command *slimcppb.DepartNode) Result {
 func (a *applier) depart(old *Node, state NodeState) {
 	node := *old
 	node.State, node.SiblingFaults, node.LastNames = state, nil, a.summarizeLastNames(node.ID)
-	node.Lost = a.servicesLostWith(old, state)
+	a.addServicesLostInDeparture(old, &node)
 	node.Failures, node.StaleLinks = nil, nil
 	a.setNode(&node)
 	a.addNodeToFeed(node.ID)

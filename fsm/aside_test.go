@@ -119,7 +119,7 @@ func TestStepAsideIsApartFromADrain(t *testing.T) {
 	equal(t, "aside after an undrain", h.node("b/n").Aside.State, Stopping)
 	h.lose(b)
 	h.depart("b/n", b)
-	equal(t, "lost services", len(h.node("b/n").Lost.Services), 1)
+	equal(t, "lost services", len(h.node("b/n").recordedLostServices()), 1)
 	h.check()
 }
 

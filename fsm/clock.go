@@ -73,6 +73,7 @@ func (t *tables) recordsAheadOfClock(from, count int) iter.Seq2[int, func()] {
 			node := *old
 			node.Sessions, node.Failures = slices.Clone(old.Sessions), slices.Clone(old.Failures)
 			times := []*time.Time{&node.CreatedAt, &node.StartedAt, &node.DrainedAt, &node.LastSession.At, &node.Lost.At}
+			times = append(times, &node.Crash.Lost.At, &node.Crash.ReturnedAt)
 			for i := range node.Sessions {
 				times = append(times, &node.Sessions[i].RegisteredAt)
 			}

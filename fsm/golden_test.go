@@ -374,13 +374,17 @@ func (h *history) goldenMaintenance() {
 	h.must(markCommand("cp-4", "cannot be reached"))
 }
 
-// goldenHold leaves a held node, two that are cut off, and one whose sidecar has lost it.
+// goldenHold leaves a held node, two that are cut off, one whose sidecar has lost it, and one that is back from a crash.
 func (h *history) goldenHold() {
 	h.must(holdSessionCommand(h.register("held", "upgraded")))
 	h.registerWithSidecar("held", "continued", true)
 	h.lose(h.registerWithSidecar("held", "cut-off", false))
 	h.lose(h.registerWithSecret("held", "with-secret", "0123abcd"))
 	h.must(goneCommand("held/gone", h.registerWithSidecar("held", "gone", false)))
+	crash := goneCommand("held/crashed", h.registerWithSidecar("held", "crashed", false))
+	crash.GetSessionLost().NodeFailed = true
+	h.must(crash)
+	h.registerWithSidecar("held", "crashed", false)
 }
 
 // goldenAside leaves a node in each state of a step aside, and a group whose only node is drained.

@@ -35,7 +35,7 @@ func (t *tables) HasSuccessor(node *Node) bool {
 // Replaced reports whether a departed node can be dropped from the state: it has ended on purpose,
 // another node of its group is connected, and no service has lost its last instance with it.
 func (t *tables) Replaced(node *Node) bool {
-	return node.State == NodeDeparted && len(node.Lost.Services) == 0 && t.HasSuccessor(node)
+	return node.State == NodeDeparted && len(node.recordedLostServices()) == 0 && t.HasSuccessor(node)
 }
 
 // dropIfReplaced removes the record of a node that has been replaced. It removes a drained node too,

@@ -33,6 +33,37 @@ func (l LostServices) with(service string, now time.Time) LostServices {
 	return LostServices{Services: append(slices.Clip(l.Services), service), At: now}
 }
 
+// without returns the list without a service.
+func (l LostServices) without(service string) LostServices {
+	at := slices.Index(l.Services, service)
+	switch {
+	case at < 0:
+		return l
+	case len(l.Services) == 1:
+		return LostServices{}
+	}
+	return LostServices{Services: slices.Concat(l.Services[:at], l.Services[at+1:]), At: l.At}
+}
+
+// addLostService records that a service has lost its last instance, which was announcer's.
+func (n *Node) addLostService(service string, announcer Announcer, now time.Time) {
+	if n.endedInCrash(announcer) {
+		n.Crash.Lost = n.LostInCrash(now).with(service, now)
+	} else {
+		n.Lost = n.Lost.with(service, now)
+	}
+}
+
+// recordedLostServices returns the services of both lists, also those that no longer count.
+func (n *Node) recordedLostServices() []string {
+	return slices.Concat(n.Lost.Services, n.Crash.Lost.Services)
+}
+
+// AllLostServices returns the services that are missing because the node is down, or has crashed.
+func (n *Node) AllLostServices(now time.Time) []string {
+	return slices.Concat(n.LostInCrash(now).Services, n.LostWhileDown().Services)
+}
+
 // LostWhileDown returns the services that are missing because the node is down. It returns none while
 // the node is connected, since its applications may be about to return, nor after a run of returnPeriod.
 func (n *Node) LostWhileDown() LostServices {
@@ -62,13 +93,14 @@ func lessLostService(a, b lostServiceKey) bool {
 	return cmp.Or(strings.Compare(a.service, b.service), strings.Compare(a.node, b.node)) < 0
 }
 
-// servicesLostWith returns the lost services of a node that departs: those that it has lost before, and those
-// of which it has the last instance. It returns none if the node is drained or evicted, or has deregistered.
-func (a *applier) servicesLostWith(node *Node, state NodeState) LostServices {
-	if a.meta.ActiveSchema < diagnosisSchema || state != NodeDeparted || node.Drained() {
-		return LostServices{}
+// addServicesLostInDeparture adds to the lost services of a node that departs those of which it has the last
+// instance. The node keeps none if it is drained or evicted, or has deregistered.
+func (a *applier) addServicesLostInDeparture(old, node *Node) {
+	if a.meta.ActiveSchema < diagnosisSchema || node.State != NodeDeparted || node.Drained() {
+		node.Lost, node.Crash = LostServices{}, Crash{}
+		return
 	}
-	lost := a.servicesStillLost(node)
+	node.Lost = a.servicesStillLost(old)
 	checked := "" // Names are in order, so the instances of a service follow each other.
 	for name := range a.NamesOf(node.ID) {
 		record, at, ok := a.findAnnouncer(name, node.ID)
@@ -77,36 +109,39 @@ func (a *applier) servicesLostWith(node *Node, state NodeState) LostServices {
 		}
 		checked = ServiceOf(name)
 		if !a.servedByOtherNode(node.ID, name) {
-			lost = lost.with(checked, a.now())
-		}
-		if len(lost.Services) == maxLostServices {
-			break
+			node.addLostService(checked, record.Announcers[at], a.now())
 		}
 	}
-	return lost
 }
 
 // endedWithRestart reports whether an announcement that an audit does not find is from before the start of its node.
 func (a *applier) endedWithRestart(node *Node, announcer Announcer) bool {
 	session, _ := node.CommandSession()
 	hasRestarted := !session.Continued && !session.Resumed && node.isInReturnPeriod(a.now())
-	return hasRestarted && announcer.Epoch < session.Epoch
+	return hasRestarted && announcer.Epoch < session.Epoch || node.endedInCrash(announcer)
+}
+
+// endedInstance is an announcement that a restart of its node has ended.
+type endedInstance struct {
+	name      Name
+	announcer Announcer
 }
 
 // addServicesLostInRestart adds to a node's lost services those that have no instance left after the
 // instances in ended were removed. A node that restarts within its grace never departs.
-func (a *applier) addServicesLostInRestart(nodeID string, ended []Name) {
+func (a *applier) addServicesLostInRestart(nodeID string, ended []endedInstance) {
 	old, ok := a.Node(nodeID)
 	if !ok || a.meta.ActiveSchema < crashLoopSchema || old.Drained() {
 		return
 	}
-	node := *old
-	for _, name := range ended {
-		if !a.servedByOtherNode(noNode, name) {
-			node.Lost = node.Lost.with(ServiceOf(name), a.now())
+	node, hasLost := *old, false
+	for _, instance := range ended {
+		if !a.servedByOtherNode(noNode, instance.name) {
+			node.addLostService(ServiceOf(instance.name), instance.announcer, a.now())
+			hasLost = true
 		}
 	}
-	if len(node.Lost.Services) > len(old.Lost.Services) {
+	if hasLost {
 		a.setNode(&node)
 	}
 }
@@ -157,10 +192,7 @@ func (a *applier) clearLostService(name Name, announcer Announcer) {
 		}
 	}
 	for _, node := range nodes {
-		node.Lost.Services = slices.DeleteFunc(slices.Clone(node.Lost.Services), func(lost string) bool { return lost == service })
-		if len(node.Lost.Services) == 0 {
-			node.Lost = LostServices{}
-		}
+		node.Lost, node.Crash.Lost = node.Lost.without(service), node.Crash.Lost.without(service)
 		a.setNode(&node)
 		a.dropIfReplaced(node.ID)
 	}
@@ -168,19 +200,19 @@ func (a *applier) clearLostService(name Name, announcer Announcer) {
 
 func (a *applier) indexLostServices(old, node *Node) {
 	if old != nil {
-		for _, service := range old.Lost.Services {
+		for _, service := range old.recordedLostServices() {
 			a.lost.delete(lostServiceKey{service, old.ID})
 		}
 	}
 	if node != nil {
-		for _, service := range node.Lost.Services {
+		for _, service := range node.recordedLostServices() {
 			a.lost.set(lostServiceKey{service, node.ID})
 		}
 	}
 }
 
 func (v *validator) validateLostServices(node *Node) {
-	count := len(node.Lost.Services)
+	count := max(len(node.Lost.Services), len(node.Crash.Lost.Services))
 	mayHaveSome := node.State == NodeDeparted || node.State == NodePresent && v.meta.ActiveSchema >= crashLoopSchema
 	if count > maxLostServices || count > 0 && !mayHaveSome {
 		v.addProblem("node %q in state %d cannot have lost %d services", node.ID, node.State, count)

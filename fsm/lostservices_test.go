@@ -46,7 +46,7 @@ func TestServiceIsLostWithItsLastNode(t *testing.T) {
 			}
 			var lost []string
 			for node := range h.view().Nodes() {
-				lost = append(lost, node.Lost.Services...)
+				lost = append(lost, node.recordedLostServices()...)
 			}
 			if h.check(); !slices.Equal(lost, map[bool][]string{true: {"org/ns/x"}}[c.lost]) || h.view().lost.len() != len(lost) {
 				t.Errorf("%q are lost, and the index has %d", lost, h.view().lost.len())
@@ -63,7 +63,7 @@ func TestLostServicesAreBoundedAndNeedTheirSchema(t *testing.T) {
 			h.announce(own, appName(fmt.Sprint("both-", i), 1), appName(fmt.Sprint("own-", i), 1))
 			h.announce(other, appName(fmt.Sprint("both-", i), 2))
 		}
-		if h.depart("a/n", own); len(h.node("a/n").Lost.Services) != want {
+		if h.depart("a/n", own); len(h.node("a/n").recordedLostServices()) != want {
 			t.Errorf("under schema %d: %v", schema, h.node("a/n").Lost)
 		}
 	}
@@ -75,7 +75,7 @@ func TestNewInstanceEndsOnlyTheLossOfItsService(t *testing.T) {
 	h.announce(own, appName("x", 1), appName("y", 1))
 	h.depart("a/n", own)
 	h.announce(other, appName("x", 2))
-	if lost := h.node("a/n").Lost.Services; !slices.Equal(lost, []string{"org/ns/y"}) {
+	if lost := h.node("a/n").recordedLostServices(); !slices.Equal(lost, []string{"org/ns/y"}) {
 		t.Errorf("%q are lost", lost)
 	}
 }
@@ -88,11 +88,12 @@ func TestUnverifiedWithdrawalOfAConnectedNodePreventsALoss(t *testing.T) {
 	h.announce(other, appName("x", 2))
 	h.withdraw(other, appName("x", 2))
 	h.depart("a/n", own)
-	if lost := h.node("a/n").Lost.Services; len(lost) > 0 {
+	if lost := h.node("a/n").recordedLostServices(); len(lost) > 0 {
 		t.Errorf("%q are lost", lost)
 	}
 }
 
+// Before crashSchema, a crash counts as a clean stop does since.
 func TestLostServiceOutlastsAShortRunOfItsNode(t *testing.T) {
 	x1, x2 := appName("x", 1), appName("x", 2)
 	type steps = []func(*history)
@@ -144,7 +145,7 @@ func TestLostServiceOutlastsAShortRunOfItsNode(t *testing.T) {
 		"the state is restored":            {steps{crash, depart, start, restore}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newHistory(t)
+			h := newHistoryOf(t, crashLoopSchema)
 			h.announce(h.register("a", "n"), x1)
 			for _, step := range c.steps {
 				step(h)
@@ -166,7 +167,7 @@ func TestCrashLoopKeepsTheTimeOfALoss(t *testing.T) {
 	h.depart("a/n", own)
 	first := h.clock
 	h.depart("a/n", h.register("a", "n"))
-	if at := h.node("a/n").LostWhileDown().At; !at.Equal(first) {
+	if at := h.node("a/n").LostInCrash(h.clock).At; !at.Equal(first) {
 		t.Errorf("the service was lost at %v, want %v", at, first)
 	}
 }
@@ -200,11 +201,11 @@ func TestAuditsAfterARestartAddToTheLostServicesUpToTheLimit(t *testing.T) {
 	equal(t, "indexed services", h.view().lost.len(), maxLostServices)
 	h.depart("a/n", own)
 	h.check()
-	equal(t, "lost services", len(h.node("a/n").LostWhileDown().Services), maxLostServices)
+	equal(t, "lost services", len(h.node("a/n").AllLostServices(h.clock)), maxLostServices)
 }
 
 func TestLateAuditFindsNoLostService(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, crashLoopSchema)
 	own, x := h.register("a", "n"), appName("x", 1)
 	h.announce(own, x)
 	h.lose(own)

@@ -96,7 +96,7 @@ func (f *fleet) drawMaintenance(t *rapid.T, group, id string) *slimcppb.Command 
 	}
 	state := slimcppb.AsideState(rapid.Int32Range(0, 4).Draw(t, "aside"))
 	return rapid.SampledFrom([]*slimcppb.Command{
-		goodbyeCommand(end, latest), stepAsideCommand(latest), setAsideCommand(end, latest, state, mark.Index),
+		goodbyeCommand(end, latest), failedCommand(end, latest), stepAsideCommand(latest), setAsideCommand(end, latest, state, mark.Index),
 		drainCommand(end, true), moveCommand(end, link), drainCommand(link.SourceNode, true), moveCommand(link.SourceNode, link),
 		drainCommand(end, false), forgetNodeCommand(end), forgetGroupCommand(group), markCommand("cp-2", link.StatusMessage),
 		siblingFaultsCommand(id, 1), siblingFaultsCommand(end, 0),

@@ -107,6 +107,8 @@ type LostSession struct {
 	HasSidecar bool
 	// Goodbye is true if the node has ended on purpose, and is not expected back (protocol D9).
 	Goodbye bool
+	// Failed is true if the node has crashed or hung, as far as the cluster knows (protocol D8).
+	Failed bool
 	// Credential is that of the session, as in Session. The links of a node that is cut off still rest
 	// on it (protocol A13). It is empty if it is not known.
 	Credential string
@@ -167,9 +169,10 @@ type Node struct {
 	Wait RouteWait
 	// LastNames are what the node announced when it departed. They are empty while it is present.
 	LastNames LastNames
-	// Lost are the services that lost their last instance when the node departed or restarted. Readers
-	// call LostWhileDown, which leaves them out when they no longer count.
-	Lost LostServices
+	// Lost are the services that lost their last instance when the node went down. Its return from a
+	// crash moves them to Crash. Readers call LostWhileDown and LostInCrash, which leave them out when they no longer count.
+	Lost  LostServices
+	Crash Crash
 }
 
 // Drained reports whether an operator has drained the node, so that links avoid it.

@@ -77,7 +77,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 		LastServices:     n.LastNames.Services,
 		LastNameCount:    n.LastNames.Count,
 
-		LostServices: n.Lost.Services, ServicesLostUnixNanos: timeToProto(n.Lost.At),
+		LostServices: n.Lost.Services, ServicesLostUnixNanos: timeToProto(n.Lost.At), Crash: n.Crash.proto(),
 		DrainedIndex: n.DrainedIndex, AsideState: n.Aside.State, AsideIndex: n.Aside.Index,
 		HeldUntilUnixNanos: timeToProto(n.Aside.HeldUntil), StartedUnixNanos: timeToProto(n.StartedAt),
 	}
@@ -93,7 +93,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 	if last := n.LastSession; !last.Name.IsZero() {
 		record.LastSession = &slimcppb.LostSession{
 			Session: last.Name.Proto(), Reason: last.Reason, LostUnixNanos: timeToProto(last.At), Index: last.Index, Away: last.Away, Held: last.HasSidecar,
-			Goodbye: last.Goodbye, Credential: last.Credential,
+			Goodbye: last.Goodbye, Failed: last.Failed, Credential: last.Credential,
 		}
 	}
 	for _, failure := range n.Failures {
@@ -119,6 +119,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 		Wait:       routeWaitFromProto(record.GetWait()),
 		LastNames:  LastNames{Services: record.GetLastServices(), Count: record.GetLastNameCount()},
 		Lost:       LostServices{Services: record.GetLostServices(), At: timeFromProto(record.GetServicesLostUnixNanos())},
+		Crash:      crashFromProto(record.GetCrash()),
 
 		AckedEarlier: record.GetAckedEarlier(),
 		DrainedIndex: record.GetDrainedIndex(),
@@ -145,7 +146,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 		node.LastSession = LostSession{
 			Name: sessionNameFromProto(last.GetSession()), Reason: last.GetReason(),
 			At: timeFromProto(last.GetLostUnixNanos()), Index: last.GetIndex(), Away: last.GetAway(), HasSidecar: last.GetHeld(),
-			Goodbye: last.GetGoodbye(), Credential: last.GetCredential(),
+			Goodbye: last.GetGoodbye(), Failed: last.GetFailed(), Credential: last.GetCredential(),
 		}
 	}
 	for _, failure := range record.GetFailures() {

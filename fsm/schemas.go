@@ -20,6 +20,12 @@ const endedSecretSchema = 13
 // retriesSchema is the first schema in which a lockout says whether its node retries.
 const retriesSchema = 13
 
+// crashSchema is the first schema in which the services that a crash has taken stay lost after the node's return.
+const crashSchema = 13
+
+// requiredServicesSchema is the first schema in which a rule may have min_instances.
+const requiredServicesSchema = 13
+
 // lineageSchema is the first schema in which the state has a lineage.
 const lineageSchema = 12
 

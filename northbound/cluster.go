@@ -29,10 +29,11 @@ type Membership interface {
 	// Status queries every member for its health.
 	Status(ctx context.Context) cluster.Status
 
-	// Init, Join and Leave change this replica's own membership. Each is safe to retry.
+	// Init, Join and Leave change this replica's own membership. Each is safe to retry. Leave has the
+	// leader add from to the audit list, unless it is nil.
 	Init(ctx context.Context) error
 	Join(ctx context.Context, address string) error
-	Leave(ctx context.Context) error
+	Leave(ctx context.Context, from *slimcppb.Caller) error
 
 	// The following methods must be called on the leader. Each is safe to retry.
 	Remove(ctx context.Context, nameOrID string) error
@@ -158,8 +159,13 @@ func (s *Service) Init(ctx context.Context, _ *slimcppb.InitRequest) (*slimcppb.
 
 // Leave removes this replica from its cluster. The process ends soon after.
 func (s *Service) Leave(ctx context.Context, _ *slimcppb.LeaveRequest) (*slimcppb.LeaveResponse, error) {
-	err := s.changeOwnMembership(ctx, "leave cluster", nil, func(ctx context.Context) error { return s.cluster.Leave(ctx) })
-	if err != nil {
+	if err := s.requireCluster(); err != nil {
+		return nil, err
+	}
+	const action = "leave cluster"
+	subject := []any{"replica", s.cluster.ReplicaID()}
+	err := s.membershipErrorStatus(s.cluster.Leave(ctx, callerForAuditLog(ctx, action, subject)))
+	if s.logAuditOfCall(ctx, action, subject, err); err != nil {
 		return nil, err
 	}
 	reportChanged(ctx, true) // A replica that has left answers no more.

@@ -38,7 +38,8 @@ func TestSiteThatIsDownIsOneFinding(t *testing.T) {
 	if said := strings.Join(answer.GetLines(), "\n"); strings.Count(said, "d/1") != 1 || !strings.Contains(said, "node d/1 announced it last") || strings.Contains(said, "did you mean") {
 		t.Error(said)
 	}
-	if f.register("d/1", gateway("d-ext:1")); f.convergence().Summary != nil {
+	f.register("d/1", gateway("d-ext:1"))
+	if f.announce("d/1", "one", "two"); f.convergence().Summary != nil {
 		t.Errorf("after its return: %v", f.convergence().GetSummary())
 	}
 }

@@ -70,6 +70,7 @@ type diagnosisCounts struct {
 	diagnose.Counts
 	riskFindingsByReason map[slimcppb.Reason]int
 	downHubs             map[diagnose.Impact]int // the number of hubs that are down, by impact
+	missingInstances     map[string]int          // by service
 	countedAt            time.Time
 }
 
@@ -77,6 +78,7 @@ func (s *Service) countDiagnosis() diagnosisCounts {
 	in := s.diagnosisInput(s.reader.View())
 	report := diagnose.Faults(in)
 	c := diagnosisCounts{Counts: report.Counts, countedAt: in.Now, riskFindingsByReason: map[slimcppb.Reason]int{}, downHubs: map[diagnose.Impact]int{}}
+	c.missingInstances = report.MissingInstances()
 	for _, f := range report.Findings {
 		if f.Impact > diagnose.None {
 			c.riskFindingsByReason[f.Reason]++
@@ -107,6 +109,8 @@ func (s *Service) stateCollector() prometheus.Collector {
 	routes := gauges.Add("state", "routes", "Routes that nodes should have, by status: applied, pending, or refused by the node (failed).", "status")
 	risks := gauges.Add("state", "delivery_risks", "Findings of status for which messages are lost or may be, by reason.", "reason")
 	hubs := gauges.Add("state", "hubs_down", "Hubs without a connected node, by the impact: none (messages go around it), unknown (it is cut off) or loss.", "impact")
+	missing := gauges.Add("state", "missing_instances", "How many instances a service lacks for its rule's min_instances. "+
+		"Only such services have a series; the one without a service is always 0.", "service")
 	overdue := gauges.Add("state", "overdue_nodes", "Nodes that have refused a route, or have not confirmed a route or a removal for 30 s.")
 	counted := gauges.Add("state", "routes_counted_timestamp_seconds", "When the routes were counted: some 10 s ago, of a large fleet up to a minute.")
 	limits := gauges.Add("state", "limit_reached", "Nodes or groups that have reached a limit; 1 if the fleet has.", "limit")
@@ -150,6 +154,10 @@ func (s *Service) stateCollector() prometheus.Collector {
 			show(hubs, float64(c.downHubs[diagnose.None]), "none")
 			show(hubs, float64(c.downHubs[diagnose.Unknown]), "unknown")
 			show(hubs, float64(c.downHubs[diagnose.Loss]), "loss")
+			show(missing, 0, "")
+			for service, count := range c.missingInstances {
+				show(missing, float64(count), service)
+			}
 			show(counted, float64(c.countedAt.UnixMilli())/1000)
 		}
 	}

@@ -122,6 +122,23 @@ var nodeSituations = []Situation{{
 	Name: "after 15 minutes", Reason: slimcppb.Reason_REASON_SERVICE_LOST, Subject: "org/ns/only", Colours: "a?", Node: "a/2", Quiet: true,
 	change: func(f *fleet) { f.dieWith("a/2", "only"); f.pass(15 * time.Minute) },
 }, {
+	Name: "its node is back", Reason: slimcppb.Reason_REASON_SERVICE_LOST, Subject: "org/ns/only", Impact: diagnose.Unknown, Colours: "a?",
+	Node: "a/2", Explain: "route org/ns/only b", Verdict: fails,
+	change: func(f *fleet) { f.dieWith("a/2", "only"); f.register("a/2"); f.confirmAll(); f.pass(14 * time.Minute) },
+}, {
+	Name: "its node has just restarted", Reason: slimcppb.Reason_REASON_SERVICE_LOST, Subject: "org/ns/only", Impact: diagnose.Unknown, Colours: "a?",
+	Node: "a/2", Explain: "route org/ns/only b", Verdict: isUnverified,
+	change: func(f *fleet) {
+		f.register("a/2")
+		f.announce("a/2", "only")
+		f.lose("a/2")
+		f.register("a/2")
+		f.confirmAll()
+	},
+}, {
+	Reason: slimcppb.Reason_REASON_TOO_FEW_INSTANCES, Subject: "org/ns/app", Impact: diagnose.Unknown, Explain: toApp, Verdict: works,
+	change: func(f *fleet) { f.require("org/ns/app", 2) },
+}, {
 	Reason: slimcppb.Reason_REASON_NODE_DRAINED, Subject: "a/1", Node: "a/1", Quiet: true,
 	change: func(f *fleet) { f.do(&slimcppb.DrainNode{NodeId: "a/1", Drained: true}); f.confirmAll() },
 }, {

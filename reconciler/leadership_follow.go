@@ -21,7 +21,9 @@ func (l *leadership) followStateChanges(ctx context.Context, feed *fsm.Feed) {
 		if err != nil {
 			return
 		}
+		l.dispatching.Begin()
 		l.dispatchChanges(changes, view)
+		l.dispatching.End()
 	}
 }
 

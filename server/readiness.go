@@ -145,23 +145,36 @@ func (s *Server) awaitsPromotion() bool {
 	return !slices.ContainsFunc(s.replica.Members(), func(m cluster.Member) bool { return m.ReplicaID == id && m.Voter })
 }
 
-// stuckGateTimeout is how long the periodic readiness checks may go without finishing before the
-// process counts as stuck: a hundred times gateInterval.
-const stuckGateTimeout = 25 * time.Second
+const (
+	// stuckGateTimeout is how long the periodic readiness checks may go without finishing before the
+	// process counts as stuck: a hundred times gateInterval.
+	stuckGateTimeout = 25 * time.Second
+	// stuckStepTimeout is the same for one batch of entries or of changes. Neither waits for a disk or
+	// for another replica.
+	stuckStepTimeout = time.Minute
+)
 
 // livenessResults returns the results for /livez, which fail only for problems that a restart repairs.
 // Failures of other replicas are not among them.
 func (s *Server) livenessResults() []admin.Check {
-	list := []admin.Check{{Name: "ping"}, {Name: "replica"}, {Name: "loop"}}
+	list := []admin.Check{{Name: "ping"}, {Name: "replica"}, {Name: "loop", Problem: s.stuckLoop()}}
 	if s.componentsCreated.Load() {
-		if err := s.replica.Err(); err != nil {
-			list[1].Problem = err.Error()
-		}
-	}
-	if gate := s.gate.Load(); gate != nil && !s.stopping.Load() {
-		if since := gate.sinceLastUpdate(); since > stuckGateTimeout {
-			list[2].Problem = fmt.Sprintf("the checks of readiness have not ended for %s", since.Round(time.Second))
-		}
+		list[1].Problem = errorText(s.replica.Err())
 	}
 	return list
+}
+
+// stuckLoop describes a main loop that makes no progress, or returns "".
+func (s *Server) stuckLoop() string {
+	switch gate := s.gate.Load(); {
+	case s.stopping.Load():
+	case gate != nil && gate.sinceLastUpdate() > stuckGateTimeout:
+		return fmt.Sprintf("the checks of readiness have not ended for %s", gate.sinceLastUpdate().Round(time.Second))
+	case !s.componentsCreated.Load():
+	case s.replica.ApplyingFor() > stuckStepTimeout:
+		return fmt.Sprintf("a batch of log entries has not been applied within %s", stuckStepTimeout)
+	case s.reconciler.DispatchingFor() > stuckStepTimeout:
+		return fmt.Sprintf("the reconciler has not taken up a change of the state within %s", stuckStepTimeout)
+	}
+	return ""
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/files/filecall"
 	"github.com/slim-cp/slim-cp/internal/network/listener"
@@ -68,11 +69,21 @@ func listenUnix(path string) (net.Listener, error) {
 	return &unixListener{UnixListener: port, path: path}, nil
 }
 
-// unixListener removes its socket at Close, as net.UnixListener does, but not without a timeout.
+// unixListener learns the user of each connection. It removes its socket at Close, as net.UnixListener does,
+// but not without a timeout.
 type unixListener struct {
 	*net.UnixListener
 	path    string
 	removal sync.Once // a later Close must not remove the socket of the next process
+}
+
+// Accept implements net.Listener.
+func (l *unixListener) Accept() (net.Conn, error) {
+	conn, err := l.AcceptUnix()
+	if err != nil {
+		return nil, err
+	}
+	return caller.WithUser(conn), nil
 }
 
 // Close implements net.Listener.

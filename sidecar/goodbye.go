@@ -11,9 +11,10 @@ import "time"
 const goodbyeWindow = time.Minute
 
 // ExpectNodeEnd records that the node is about to stop for good. If it stops within goodbyeWindow, the
-// sidecar reports to the cluster that it will not return.
+// sidecar reports to the cluster that it will not return. It blocks until the node has shown whether it still answers.
 func (s *Sidecar) ExpectNodeEnd() {
 	if n := s.node.Load(); n != nil {
+		defer n.beginStop()()
 		until := time.Now().Add(goodbyeWindow)
 		n.endExpectedUntil.Store(&until)
 	}

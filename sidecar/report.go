@@ -46,8 +46,9 @@ func (a *attachAttempt) addRegistrationNote(ctx context.Context, request *contro
 	if err != nil {
 		return err
 	}
-	if a.lastReport = a.sidecar.statusReport(); a.lastReport != nil || offer != nil {
-		note.Attach(request, &slimcppb.SidecarNote{Mtls: offer, Report: a.lastReport})
+	followsCleanStop := a.sidecar.lastStopWasClean.Load()
+	if a.lastReport = a.sidecar.statusReport(); a.lastReport != nil || offer != nil || followsCleanStop {
+		note.Attach(request, &slimcppb.SidecarNote{Mtls: offer, Report: a.lastReport, FollowsCleanStop: followsCleanStop})
 	}
 	return nil
 }

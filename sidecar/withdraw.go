@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
@@ -24,47 +22,6 @@ const (
 	routesPerCommand = 100
 )
 
-// localRequest is a request from the sidecar itself, not from a replica, that awaits the node's answer.
-type localRequest struct {
-	id      string
-	answers chan *message
-	done    <-chan struct{}
-}
-
-// deliverAnswer reports whether m answers the request, and if so passes it to the waiting caller. q may be nil.
-func (q *localRequest) deliverAnswer(m *message) bool {
-	if q == nil || m.GetRouteListResponse().GetOriginalMessageId() != q.id && m.GetConfigCommandAck().GetOriginalMessageId() != q.id {
-		return false
-	}
-	select {
-	case q.answers <- m:
-	case <-q.done:
-	}
-	return true
-}
-
-// callNode sends the node a request, and calls read with each answer until read returns true. It
-// returns false if the last answer has not come, if the sidecar is attached, or if another such request
-// is pending.
-func (n *node) callNode(ctx context.Context, request *message, read func(*message) (last bool)) bool {
-	request.MessageId = uuid.NewString()
-	q := &localRequest{id: request.GetMessageId(), answers: make(chan *message), done: ctx.Done()}
-	if attached, _, _ := n.holdTimer.status(); attached || !n.localRequest.CompareAndSwap(nil, q) {
-		return false
-	}
-	defer n.localRequest.Store(nil)
-	for err := n.send(request); err == nil; err = ctx.Err() {
-		select {
-		case answer := <-q.answers:
-			if read(answer) {
-				return true
-			}
-		case <-ctx.Done():
-		}
-	}
-	return false
-}
-
 // deleteRoutesMovedToPeers deletes the routes over the node's dialled links whose names a peer offers too. It
 // does nothing while the sidecar is attached, since the leader then deletes them.
 func (n *node) deleteRoutesMovedToPeers() {
@@ -72,7 +29,7 @@ func (n *node) deleteRoutesMovedToPeers() {
 	defer cancel()
 	var moved []*controllerpb.Route
 	list := &message{Payload: &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}}
-	if !n.callNode(ctx, list, func(answer *message) bool {
+	if !n.callIfDetached(ctx, list, func(answer *message) bool {
 		moved = append(moved, routesMovedToPeers(answer.GetRouteListResponse().GetEntries())...)
 		return answer.GetRouteListResponse().GetDone()
 	}) {
@@ -80,11 +37,16 @@ func (n *node) deleteRoutesMovedToPeers() {
 	}
 	for routes := range slices.Chunk(moved, routesPerCommand) {
 		command := &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{RoutesToDelete: routes}}
-		if !n.callNode(ctx, &message{Payload: command}, func(*message) bool { return true }) {
+		if !n.callIfDetached(ctx, &message{Payload: command}, func(*message) bool { return true }) {
 			n.log.Warn("the node has not deleted all routes that a peer has taken over", "routes", len(moved))
 			return
 		}
 	}
+}
+
+func (n *node) callIfDetached(ctx context.Context, request *message, read func(*message) (last bool)) bool {
+	attached, _, _ := n.holdTimer.status()
+	return !attached && n.callNode(ctx, request, read)
 }
 
 func routesMovedToPeers(entries []*controllerpb.RouteEntry) (moved []*controllerpb.Route) {

@@ -37,10 +37,10 @@ type LostSessions struct {
 }
 
 type lostSession struct {
-	name        fsm.SessionName
-	reason      slimcppb.LossReason
-	goneNodeID  string // set if the node's sidecar has reported that the node is gone
-	goneForGood bool   // true if that node will not return
+	name       fsm.SessionName
+	reason     slimcppb.LossReason
+	goneNodeID string                // set if the node's sidecar has reported that the node is gone
+	goneNote   *slimcppb.SidecarNote // that report
 }
 
 // NewLostSessions returns an empty queue. Call Wait after the context has ended.
@@ -111,7 +111,8 @@ func (l *LostSessions) work() {
 // proposeLoss proposes SessionLost for one session, and retries until it is committed or the context ends.
 func (l *LostSessions) proposeLoss(lost lostSession) {
 	command := &slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{
-		Session: lost.name.Proto(), Reason: lost.reason, GoneNodeId: lost.goneNodeID, Goodbye: lost.goneForGood,
+		Session: lost.name.Proto(), Reason: lost.reason,
+		GoneNodeId: lost.goneNodeID, Goodbye: lost.goneNote.GetGoodbye(), NodeFailed: lost.goneNote.GetNodeFailed(),
 	}}}
 	var tries sleep.Backoff
 	for l.ctx.Err() == nil {

@@ -43,8 +43,7 @@ func (st *stream) handleMessage(message *controllerpb.ControlMessage) {
 func (st *stream) handleNote(sidecarNote *slimcppb.SidecarNote) bool {
 	switch {
 	case sidecarNote.GetNodeGone():
-		st.sidecar.goneForGood.Store(sidecarNote.GetGoodbye())
-		st.sidecar.nodeGone.Store(true)
+		st.sidecar.goneNote.Store(sidecarNote)
 		st.end(errNodeGone)
 	case sidecarNote.GetBeat() != nil:
 		st.sidecar.heartbeats.OnEcho(sidecarNote.GetBeat())

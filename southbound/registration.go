@@ -84,7 +84,7 @@ func parseRegistration(view *fsm.View, message *controllerpb.ControlMessage, pee
 		r.rosterEntry.report = note.BoundedReport(sidecarNote.GetReport())
 	}
 	offer := sidecarNote.GetMtls()
-	r.command.LinkKey = offer != nil
+	r.command.LinkKey, r.command.FollowsCleanStop = offer != nil, sidecarNote.GetFollowsCleanStop()
 	r.readConnectionDetails(request.GetConnectionDetails(), peer, offer.GetListener())
 	r.readLinks(view, request.GetConnections())
 	return r, nil

@@ -142,10 +142,14 @@ func leaveCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 		Annotations: map[string]string{client.SingleServerAnnotation: ""},
 		Short:       "Remove this replica from its cluster for good",
 		Long: "Remove the replica at --server from its cluster for good: its process ends, and it joins again only with a new data directory. " +
-			"A leader transfers the leadership first.",
+			"A leader transfers the leadership first. With a context that has the other replicas, you may repeat the command.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			answer, err := c.Submit(command, "leave", &slimcppb.LeaveRequest{}, client.API.Leave)
+			if exit.Code(err) == exit.Failed && c.ServerHasLeft(command) {
+				document := output.Extend(&slimcppb.LeaveResponse{}, map[string]any{"changed": false})
+				return printer.Message(command, "No member of the cluster is on that host: nothing was changed\n", document)
+			}
 			if err != nil {
 				return err
 			}

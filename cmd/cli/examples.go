@@ -52,6 +52,8 @@ slim-cp group join berlin.invitation --dir /etc/slim   # at the site, as root
 slim-cp group join hub-a.invitation --dir /etc/slim --external-endpoint hub-a.example.org:46359
 slim-cp group join -   # reads the invitation from standard input
 slim-cp group join - --kubernetes --image registry.example.org/slim-cp:0.11.0 --via 127.0.0.1:50052
+slim-cp group configure --dir /etc/slim --low-latency   # at the site, as root
+slim-cp group configure --dir /etc/slim --unset low-latency
 slim-cp group list
 slim-cp group list --sort -node_count   # the largest first
 slim-cp group add berlin --secret-file berlin.secret

@@ -50,7 +50,8 @@ func groupCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 		return removeGroup(c, printer, command, args[0])
 	})
 	group := nounCommand(&cobra.Command{Use: "group", Short: `Add a site ("group invite", "group join"), and manage the groups`},
-		list, addGroupCommand(c, printer), remove, forgetGroupCommand(c, printer), inviteCommand(c, printer), join.NewCommand(c.FileReadContext))
+		list, addGroupCommand(c, printer), remove, forgetGroupCommand(c, printer), inviteCommand(c, printer),
+		join.NewCommand(c.FileReadContext), join.NewConfigureCommand(c.FileReadContext))
 	group.AddCommand(evictionCommands(c, printer, "Group", "NAME", groupNames(c))...)
 	return group
 }

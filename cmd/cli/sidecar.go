@@ -24,7 +24,7 @@ func NewSidecarCommand(version string) *cobra.Command {
 		Use:   "sidecar",
 		Short: "Keep a node's links while no replica answers",
 		Long: "Keep a node's links while no replica answers. The sidecar runs beside one node, keeps its stream open and passes it on to any replica. " +
-			"The flags replace keys of the file.\n\nExit codes: 0 stopped, 1 did not start, 2 wrong command line.",
+			"The flags replace keys of the file.\n\nExit codes: 0 stopped, 1 did not start, 2 wrong command line, 78 its file is invalid.",
 		Example: "  slim-cp sidecar --config /etc/slim/sidecar.yaml\n  slim-cp sidecar --dir ./sidecar --server http://127.0.0.1:50052,http://127.0.0.1:50062",
 		Args:    cobra.NoArgs,
 		RunE:    func(command *cobra.Command, _ []string) error { return runSidecar(command, given, version) },
@@ -38,7 +38,7 @@ func NewSidecarCommand(version string) *cobra.Command {
 	flags.StringVar(&given.Admin, "admin", "", "the `address` of probes and metrics")
 	flags.BoolVar(&given.Tunnel, "tunnel", false, "dial the links of a node that has the sidecar as its proxy")
 	flags.BoolVar(&given.StepAsideOnPreStop, "step-aside-at-ending", false, "answer /ending only when a hub has stepped aside; whoever reaches --admin can then move its routes")
-	command.AddCommand(newStepAsideCommand())
+	command.AddCommand(newSiteStatusCommand(), newStepAsideCommand())
 	return command
 }
 
@@ -51,8 +51,9 @@ func newStepAsideCommand() *cobra.Command {
 			"This is the hub's graceful shutdown. Run the command on the hub's machine, before its node is stopped; " +
 			"the node's systemd unit does. The command waits for up to 80 s while routes or queued messages move, and otherwise for 30 s at most. " +
 			"It returns at once if no messages pass the node, or if they have no other path. " +
+			"At any site it marks the stop as clean, so that the clients which do not come back count as no lost services. " +
 			"The hub steps back (failback) by itself after its restart, or after two minutes without a restart.\n\n" +
-			"Exit codes: 0 there is nothing more to wait for, 1 no sidecar answers, 2 wrong command line, 4 the wait has run out.",
+			"Exit codes: 0 there is nothing more to wait for, 1 no sidecar answers or it hangs, 2 wrong command line, 4 the wait has run out.",
 		Example: "  slim-cp sidecar step-aside\n  slim-cp sidecar step-aside --dir ./sidecar",
 		Args:    cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
@@ -77,6 +78,9 @@ func runSidecar(command *cobra.Command, flags process.Flags, version string) err
 	settings, err := process.Load(command.Context(), flags, command.ErrOrStderr())
 	if errors.As(err, new(process.UsageError)) {
 		return exit.WithCode(exit.Usage, err)
+	}
+	if errors.As(err, new(process.InvalidFileError)) {
+		return exit.WithCode(exit.InvalidFile, err)
 	}
 	if err != nil {
 		return err

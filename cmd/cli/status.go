@@ -59,7 +59,7 @@ func statusCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 	command.Flags().BoolVar(&s.expected.expectAllNodes, "expect-all", false, "also wait for nodes that have departed")
 	command.Flags().Uint64Var(&s.expected.minNodes, "expect-nodes", 0, "also wait until this `number` of nodes is connected")
 	command.Flags().StringSliceVar(&s.expected.expectedGroups, "expect-groups", nil,
-		"also wait until each of these `groups` has a connected node, and is not held down")
+		"also wait until each of these `groups` has a connected node and a link, and is not held down")
 	cmdline.CompleteFlag(command, "expect-groups", completeWith(groupNames(c)))
 	client.AddStaleFlag(command)
 	s.group.define(command, c, "leave out the findings about others than this `group`; the verdict is still that of the fleet")
@@ -127,10 +127,15 @@ func (e *statusCriteria) missingGroups(ctx context.Context, api client.API) (mis
 		return nil, nil
 	}
 	nodes, err := client.ReceiveAll(api.ListNodes(ctx, &controlplanepb.NodeListRequest{}))
+	if err != nil {
+		return nil, err
+	}
 	connected := map[string]bool{}
 	for _, node := range nodes {
 		connected[node.GetDomain()] = connected[node.GetDomain()] || node.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
 	}
+	delete(connected, "")
+	isLinked, err := linkedGroups(ctx, api)
 	for _, group := range e.expectedGroups {
 		if is, known := connected[group]; !known {
 			text := "group " + group + " not found"
@@ -141,9 +146,21 @@ func (e *statusCriteria) missingGroups(ctx context.Context, api client.API) (mis
 			missing = append(missing, text)
 		} else if !is {
 			missing = append(missing, "group "+group+" has no connected node")
+		} else if !isLinked[group] && len(connected) > 1 { // The first group of a fleet has nobody to reach.
+			missing = append(missing, "group "+group+" has no link, and reaches no other group")
 		}
 	}
 	return missing, err
+}
+
+// linkedGroups returns the groups that have an applied link.
+func linkedGroups(ctx context.Context, api client.API) (map[string]bool, error) {
+	groups, err := client.ReceiveAll(api.ListGroupRows(ctx, &controlplanepb.ListDomainsRequest{}))
+	isLinked := map[string]bool{}
+	for _, group := range groups {
+		isLinked[group.GetEntry().GetDomainName()] = group.GetAppliedLinks() > 0
+	}
+	return isLinked, err
 }
 
 func (s *fleetCheck) run(command *cobra.Command) error {
@@ -174,6 +191,9 @@ func (s *fleetCheck) run(command *cobra.Command) error {
 	problem := "not converged"
 	if last.atRisk {
 		problem = "messages are at risk"
+	}
+	if last.atRisk && last.answer.GetSummary().GetImpact() == slimcppb.Impact_IMPACT_LOSS {
+		problem = "messages are lost"
 	}
 	if len(last.unmetExpectations) > 0 {
 		problem = "not all nodes are there: " + strings.Join(last.unmetExpectations, ", ")

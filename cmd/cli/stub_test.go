@@ -429,6 +429,7 @@ func listen(t *testing.T) net.Listener {
 func isolate(t *testing.T) string {
 	t.Helper()
 	client.LocalSocket = filepath.Join(t.TempDir(), "none.sock")
+	client.ReplicaDir, client.SidecarDir = client.LocalSocket, client.LocalSocket
 	return clitest.Isolate(t)
 }
 

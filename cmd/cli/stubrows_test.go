@@ -51,7 +51,10 @@ func (s rowsOfEntries) ListGroupRows(request *controlplanepb.ListDomainsRequest,
 	}
 	return sendAll(stream, xslices.Map(answer.GetDomains(), func(entry *controlplanepb.DomainEntry) *slimcppb.GroupRow {
 		count := uint32(len(entry.GetNodes()))
-		return &slimcppb.GroupRow{Entry: entry, State: []string{rows.NoNodes, rows.Connected}[min(count, 1)], NodeCount: count, ConnectedNodes: count}
+		return &slimcppb.GroupRow{
+			Entry: entry, State: []string{rows.NoNodes, rows.Connected}[min(count, 1)], NodeCount: count, ConnectedNodes: count,
+			WantedLinks: min(count, 1), AppliedLinks: min(count, 1),
+		}
 	})...)
 }
 

@@ -129,7 +129,9 @@ func newServe() *cobra.Command {
 		Short: "Run a replica until SIGTERM",
 		Long: "Run a replica until SIGTERM. Without --config the file ./config.yaml is used if it exists, " +
 			"and the defaults if not.\n\n" +
-			"Exit codes: 0 stopped, 1 did not start or failed, 2 wrong command line, 10 removed from the cluster, 11 the disk failed or its data is damaged, 12 the log needs a newer version.",
+			"Exit codes: 0 stopped, 1 did not start or failed, 2 wrong command line, 10 removed from the cluster, " +
+			"11 the disk failed or its data is damaged, 12 the log needs a newer version, " +
+			`13 left the cluster by "cluster leave", 78 the configuration file is invalid.`,
 		Example: "  slim-cp serve --config /etc/slim-cp/slim-cp.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -16,6 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
 	"github.com/slim-cp/slim-cp/server"
 	"github.com/slim-cp/slim-cp/server/preflight"
@@ -29,10 +29,13 @@ const (
 	exitRemoved       = 10
 	exitStoreFailed   = 11
 	exitUnknownSchema = 12
+	exitLeft          = 13
 )
 
 func withExitCode(err error) error {
 	switch {
+	case errors.Is(err, server.ErrLeft):
+		return exit.Quietly(exitLeft)
 	case errors.Is(err, cluster.ErrRemoved):
 		return exit.WithCode(exitRemoved, err)
 	case errors.Is(err, cluster.ErrUnknownSchema):
@@ -47,6 +50,9 @@ func withExitCode(err error) error {
 func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 	read := func() (*config.Config, error) { return loadConfig(ctx, file) }
 	settings, err := read()
+	if problems, ok := errors.AsType[config.Errors](err); ok && input.IsInvalid(problems) {
+		return exit.WithCode(exit.InvalidFile, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -67,7 +73,7 @@ func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 		logger.Warn(warning.Error())
 	}
 	return withExitCode(server.Run(ctx, server.Options{
-		Config: settings, Reload: read, Hangups: hangups, Version: versionText(), Logger: logger, Log: log, Stdout: output, Stderr: stderr,
+		Config: settings, Reload: read, Hangups: hangups, Version: versionText(), Logger: logger, Log: log, Stdout: output.At(hclog.Info), Stderr: stderr,
 	}))
 }
 
@@ -82,7 +88,8 @@ func loadConfig(ctx context.Context, file string) (*config.Config, error) {
 		return nil, err
 	}
 	if settings.IsNodesFile {
-		return nil, fmt.Errorf("%s is a SLIM node's file, with which a replica would keep no state and admit every node: name the replica's file", cmp.Or(file, defaultFile))
+		const why = " is a SLIM node's file, with which a replica would keep no state and admit every node: name the replica's file"
+		return nil, config.Errors{{Text: cmp.Or(file, defaultFile) + why}}
 	}
 	if problems := settings.Unserved(); len(problems) > 0 {
 		return nil, config.Errors(problems)

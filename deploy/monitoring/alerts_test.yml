@@ -488,6 +488,28 @@ tests:
       - {alertname: SlimCPMessagesAtRisk, eval_time: 11m}
       - {alertname: SlimCPMessagesStall, eval_time: 20m}
 
+  # A service lacks instances for ten minutes. The follower's count is not looked at.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_state_missing_instances{job="slim-cp", instance="cp-1", service=""}', values: 0x60}
+      - {series: 'slimcp_state_missing_instances{job="slim-cp", instance="cp-1", service="acme/shop/cart"}', values: _x10 2x9 stale}
+      - {series: 'slimcp_state_missing_instances{job="slim-cp", instance="cp-2", service="acme/shop/pay"}', values: 1x60}
+      - {series: 'slimcp_state_delivery_risks{job="slim-cp", instance="cp-1", reason="too_few_instances"}', values: 0x9 1x9 0x40}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPTooFewInstances, eval_time: 10m}
+      - alertname: SlimCPTooFewInstances
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, service: acme/shop/cart}
+            exp_annotations:
+              summary: A service has fewer reachable instances than its rule asks for.
+              description: "Instances that acme/shop/cart lacks: 2."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-service-has-too-few-instances
+      - {alertname: SlimCPMessagesAtRisk, eval_time: 11m}
+      - {alertname: SlimCPTooFewInstances, eval_time: 21m}
+
   # One of two hubs is down for 20 minutes, and then both. The follower's count is not looked at.
   - interval: 1m
     input_series:

@@ -3,6 +3,7 @@ package config
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -23,6 +24,7 @@ func (c *Config) Fleet() *slimcppb.FleetConfig {
 		},
 		EnforcedConnection: enforcedConnectionProto(c.EnforceNodeConnection),
 		Names:              c.Names.Proto(),
+		RequiredServices:   slices.SortedFunc(slices.Values(c.Names.requiredServices()), compareServices),
 		Guard:              c.Guard.Proto(),
 	}
 	if hold := c.Sessions.Hold; hold != nil {
@@ -82,3 +84,8 @@ func enforcedConnectionProto(settings EnforceNodeConnection) *slimcppb.EnforcedC
 }
 
 func inMilliseconds(d time.Duration) uint64 { return uint64(d.Milliseconds()) }
+
+// compareServices gives the required services an order that does not depend on that of the rules.
+func compareServices(a, b *slimcppb.RequiredService) int {
+	return strings.Compare(a.GetService(), b.GetService())
+}

@@ -21,11 +21,45 @@ type NameRule struct {
 	Match            string
 	Announce, Export []string
 	Nearest          bool
+	// MinInstances is how many instances the service must have, or 0.
+	MinInstances uint32
+}
+
+// onlyCounts reports whether the rule has nothing but MinInstances. Such a rule leaves the service under
+// the wider rule that matches it, or requiring a service would open it to every group.
+func (r NameRule) onlyCounts() bool {
+	return r.MinInstances > 0 && r.Announce == nil && r.Export == nil && !r.Nearest
+}
+
+// indexesOf returns the positions of the rules that pass a test.
+func (n Names) indexesOf(passes func(NameRule) bool) (indexes []int) {
+	for i, rule := range n.Rules {
+		if passes(rule) {
+			indexes = append(indexes, i)
+		}
+	}
+	return indexes
+}
+
+func (n Names) routingRules() []int {
+	return n.indexesOf(func(rule NameRule) bool { return !rule.onlyCounts() })
+}
+
+func (n Names) countingRules() []int {
+	return n.indexesOf(func(rule NameRule) bool { return rule.MinInstances > 0 })
+}
+
+// requiredServices returns the services that must run, in the order of their rules.
+func (n Names) requiredServices() (services []*slimcppb.RequiredService) {
+	for _, i := range n.countingRules() {
+		services = append(services, &slimcppb.RequiredService{Service: n.Rules[i].Match, MinInstances: n.Rules[i].MinInstances})
+	}
+	return services
 }
 
 // Proto returns the rules in the form of the fleet configuration, or nil if there are none.
 func (n Names) Proto() *slimcppb.NameRules {
-	if len(n.Rules) == 0 {
+	if len(n.routingRules()) == 0 {
 		return nil
 	}
 	list := func(groups []string) *slimcppb.GroupList {
@@ -35,7 +69,8 @@ func (n Names) Proto() *slimcppb.NameRules {
 		return &slimcppb.GroupList{Groups: groups}
 	}
 	rules := &slimcppb.NameRules{Report: n.Report}
-	for _, rule := range n.Rules {
+	for _, i := range n.routingRules() {
+		rule := n.Rules[i]
 		rules.Rules = append(rules.Rules, &slimcppb.NameRule{
 			Match: rule.Match, Announce: list(rule.Announce), Export: list(rule.Export), Nearest: rule.Nearest,
 		})
@@ -51,8 +86,8 @@ func (n *Names) keys() table {
 	}, {
 		name: "rules", decode: n.decodeRules,
 		byDefault: "none",
-		meaning: "list of `{match, announce, export, prefer}`: " +
-			"[who may announce a name, and who gets routes to it](tenants.md#rules)",
+		meaning: "list of `{match, announce, export, prefer, min_instances}`: " +
+			"[who may announce a name, who gets routes to it, and which services must run](tenants.md#rules)",
 	}}
 }
 
@@ -64,10 +99,15 @@ func (n *Names) decode(v value) {
 	if len(v.problems) > before {
 		return
 	}
+	report := func(problems []namerules.Problem, indexes []int) {
+		for _, problem := range problems[:min(len(problems), maxProblems)] {
+			rule := found.keys["rules"].item(indexes[problem.RuleIndex]).readObject()
+			rule.failAt(problem.Key, problem.Err.Error())
+		}
+	}
 	_, problems := namerules.Compile(n.Proto(), checkRuleGroup)
-	for _, problem := range problems[:min(len(problems), maxProblems)] {
-		rule := found.keys["rules"].item(problem.RuleIndex).readObject()
-		rule.failAt(problem.Key, problem.Err.Error())
+	if report(problems, n.routingRules()); len(problems) == 0 {
+		report(namerules.CheckRequired(n.requiredServices()), n.countingRules())
 	}
 }
 
@@ -84,6 +124,8 @@ func (v value) nameRule() (rule NameRule) {
 		"announce": ruleGroups(&rule.Announce),
 		"export":   ruleGroups(&rule.Export),
 		"prefer":   choice(&rule.Nearest, map[string]bool{"any": false, "nearest": true}),
+
+		"min_instances": positiveInt(&rule.MinInstances),
 	})
 	found.require("match", `three parts, such as "acme/pay/*"`)
 	rule.Match = normalizePlaceholder(rule.Match)

@@ -91,7 +91,7 @@ func TestUnknownThingsGetTheNearestMatch(t *testing.T) {
 	})
 }
 
-func TestNameIsLostWithANodeOnlyWhileThatIsDown(t *testing.T) {
+func TestNameIsLostWithACrashedNodeForATime(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		name, node := world.Name("billing"), w.Join("berlin", "gateway", world.WithSidecar)
 		expectLostWith := func(want string) {
@@ -106,10 +106,13 @@ func TestNameIsLostWithANodeOnlyWhileThatIsDown(t *testing.T) {
 		node.Withdraw(name)
 		w.Start(node)
 		bubble.Pass(20 * time.Second)
-		expectLostWith("")
-		node.Kill()
-		bubble.Pass(time.Second)
 		expectLostWith("berlin/gateway")
+		bubble.Pass(fsm.LossRiskPeriod)
+		expectLostWith("")
+		node.Announce(name)
+		w.Converge()
+		node.Kill()
+		node.Withdraw(name)
 		w.Start(node)
 		bubble.Pass(20 * time.Second)
 		w.Isolate(node, true)

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/text/nearest"
@@ -106,7 +107,7 @@ func (api *API) servicePage(_ context.Context, arguments url.Values) (any, error
 		service = strings.Join(parts[:3], "/")
 	}
 	for node := range view.Nodes() {
-		if slices.Contains(node.LostWhileDown().Services, service) && !diagnose.IsOnlyCutOff(node) {
+		if slices.Contains(node.AllLostServices(time.Now()), service) && !diagnose.IsOnlyCutOff(node) {
 			return nil, &notFoundError{Kind: "name", Asked: asked, LostWith: node.ID}
 		}
 	}

@@ -86,6 +86,8 @@ type Finding struct {
 	siblingFaults *fsm.SiblingFaults
 	// stalledHops are the link directions on which the messages of a stall wait.
 	stalledHops []hop
+	// missingInstances is how many more instances a required service needs.
+	missingInstances int
 }
 
 // newFinding returns a finding with the default impact and blocking flag of its reason.

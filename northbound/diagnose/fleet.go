@@ -40,7 +40,8 @@ type checker struct {
 	// cachedRecentIndex caches the result of firstRecentIndex; 0 until it is needed.
 	cachedRecentIndex uint64
 	topoPaths         topologyPaths
-	// These cache the results of isHub, roleOfDownGroup and topologyOfAllGroups.
+	// These cache the results of isHub, isIsolated, roleOfDownGroup and topologyOfAllGroups.
+	isIsolatedCache        map[string]bool
 	isHubCache             map[string]bool
 	roleCache              map[string]downGroupRole
 	allGroupsTopologyCache *topology.Graph
@@ -53,6 +54,7 @@ func newChecker(in Input) *checker {
 	c := &checker{
 		view: in.View, now: in.Now, keys: in.Keys, sidecarReportOf: in.SidecarReportOf, obstacles: NewLinkObstacles(in.View),
 		nodeCache: map[string]*fsm.Node{}, isHubCache: map[string]bool{}, roleCache: map[string]downGroupRole{}, input: in,
+		isIsolatedCache: map[string]bool{},
 	}
 	c.topoPaths = c.newTopologyPaths()
 	return c
@@ -146,6 +148,7 @@ func (c *checker) checkFaults(waitIndex uint64) *Report {
 		r.Findings.add(c.checkNameClassPathLength(class))
 	}
 	r.Findings.add(c.checkMultiGroupServices()...)
+	r.Findings.add(c.checkRequiredServices()...)
 	r.Findings.add(c.checkLimits(Limits()...)...)
 	r.Findings.add(c.checkTopologyTemplate(), c.checkNothingLinked())
 	r.Findings.add(c.newAdmissionChecker(c.view.Fleet()).checkGroupCredentials("")...)

@@ -23,6 +23,9 @@ func (c *checker) formatTime(t time.Time) string {
 	if t.IsZero() {
 		return "an unknown time"
 	}
+	if t.Sub(c.now) > time.Second { // A shorter time is the skew of another replica's clock.
+		return t.UTC().Format(time.RFC3339)
+	}
 	age := max(c.now.Sub(t), 0).Round(time.Second)
 	return fmt.Sprintf("%s (%v ago)", t.UTC().Format(time.RFC3339), age)
 }

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -55,7 +56,23 @@ func (c *checker) checkOutage(group *fsm.Group) *Finding {
 	if cutOff == nil && c.isHub(group.Name) { // The general remedy offers to forget the group, which would end the finding and fix nothing.
 		f.Remedy = hubRemedy
 	}
+	if refusal := c.refusalSinceOutage(group.Name); refusal != nil && cutOff == nil {
+		f.Remedy = cmp.Or(refusal.Remedy, reasons[refusal.Reason].remedy)
+		f.helpSection = reasons[refusal.Reason].helpSection
+		f.outageSummary += "; its registration is refused"
+	}
 	return f
+}
+
+// refusalSinceOutage returns the finding about a node of the group that was refused after it lost its
+// session, or nil. That node runs, so the cause of its refusal is the cause of the outage.
+func (c *checker) refusalSinceOutage(group string) *Finding {
+	for id := range c.view.Members(group) {
+		if node, _ := c.cachedNode(id); c.wasRefusedSinceLastSession(node) {
+			return c.refusedRegistrationFinding(c.view.Lockouts(c.now).Of(id, ""))
+		}
+	}
+	return nil
 }
 
 // mayHaveKeptLinks reports whether a node without a stream may have kept its links.

@@ -166,7 +166,7 @@ func (c *checker) serviceLostWithGroup(group string, neighbours []string) string
 	}
 	for id := range c.view.Members(group) {
 		node, _ := c.cachedNode(id)
-		if lost := node.LostWhileDown().Services; len(lost) > 0 {
+		if lost := node.AllLostServices(c.now); len(lost) > 0 {
 			return lost[0]
 		}
 		for _, service := range node.LastNames.Services {

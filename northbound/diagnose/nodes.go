@@ -11,7 +11,7 @@ import (
 
 // cutOffRemedy is the remedy for a node that is cut off. It does not advise forgetting the node, which
 // would end links that may work.
-const cutOffRemedy = "check that the sidecar of node %s runs; its log says why it reaches no replica"
+const cutOffRemedy = `run "slim-cp sidecar status" beside node %s, and restart a sidecar that does not answer`
 
 // unreachableText says why a hub counts as down although its sidecar may still keep its links.
 const unreachableText = "neither the replicas nor its neighbours reach it, so it may have stopped or lost power"
@@ -25,11 +25,15 @@ func (c *checker) nodeFaults(node *fsm.Node) (faults Findings) {
 func (c *checker) departedFinding(node *fsm.Node) *Finding {
 	f := nodeFinding(slimcppb.Reason_REASON_NODE_GONE, node, "node %s has departed: it has not been connected since %s",
 		node.ID, c.formatTime(node.LastSession.At))
-	lockout := c.view.Lockouts(c.now).Of(node.ID, "")
-	if fsm.IsLockoutCurrent(lockout, c.now) && !time.Unix(0, lockout.GetUnixNanos()).Before(node.LastSession.At) {
+	if c.wasRefusedSinceLastSession(node) {
 		f.withRemedy("it has tried to register since, so follow the finding about that attempt")
 	}
 	return f
+}
+
+func (c *checker) wasRefusedSinceLastSession(node *fsm.Node) bool {
+	lockout := c.view.Lockouts(c.now).Of(node.ID, "")
+	return fsm.IsLockoutCurrent(lockout, c.now) && !time.Unix(0, lockout.GetUnixNanos()).Before(node.LastSession.At)
 }
 
 // checkNodeUnavailable finds a node that is leaving, departed, disconnected or silent.

@@ -21,6 +21,8 @@ const (
 	helpUnreached = "a-site-reaches-only-one-replica"
 	helpSingle    = "one-machine-is-a-single-point-of-failure"
 	helpService   = "a-service-is-lost"
+	helpInstances = "a-service-has-too-few-instances"
+	helpHung      = "a-node-hangs"
 	helpRoutes    = "routes-are-overdue"
 	helpPeers     = "restart-a-group-of-static-peers"
 	helpUnlinked  = "two-groups-are-not-linked"
@@ -68,8 +70,8 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 		remedy: `check that the node runs and reaches a replica, or run "slim-cp node forget"`,
 	},
 	slimcppb.Reason_REASON_NODE_SILENT: {
-		impact: Unknown, blocksConvergence: true, helpSection: helpRoutes,
-		remedy: "read the node's log, and restart the node if this lasts",
+		impact: Unknown, blocksConvergence: true, helpSection: helpHung,
+		remedy: "read the node's log; if this lasts, restart the node and then its applications",
 	},
 	slimcppb.Reason_REASON_NODE_LEAVING: {
 		blocksConvergence: true, helpSection: helpOthers,
@@ -135,11 +137,11 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 
 	slimcppb.Reason_REASON_GROUP_DISCONNECTED: {
 		impact: Loss, followsOutage: true, helpSection: helpSite,
-		remedy: `check that the group's nodes run and reach a replica, or "slim-cp group forget" a closed site`,
+		remedy: `run "slim-cp sidecar status" at the site, and restart a hung node with its applications; or "slim-cp group forget" a closed site`,
 	},
 	slimcppb.Reason_REASON_GROUP_SILENT: {
 		impact: Loss, blocksConvergence: true, helpSection: helpUnlinked,
-		remedy: "read the logs of the group's nodes, and restart them if this lasts",
+		remedy: "read the logs of the group's nodes; if this lasts, restart the nodes and then their applications",
 	},
 	slimcppb.Reason_REASON_GROUP_CASE_MISMATCH: {
 		helpSection: helpUnlinked,
@@ -240,6 +242,10 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 	slimcppb.Reason_REASON_SERVICE_LOST: {
 		impact: Unknown, followsOutage: true, helpSection: helpService,
 		remedy: `restart the node or start another instance; "slim-cp node forget" accepts the loss`,
+	},
+	slimcppb.Reason_REASON_TOO_FEW_INSTANCES: {
+		impact: Loss, helpSection: helpInstances,
+		remedy: "start or restart its applications, or lower min_instances in its rule",
 	},
 	slimcppb.Reason_REASON_NAME_REFUSED: {
 		helpSection: helpMessages,

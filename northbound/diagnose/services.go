@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/fsm/channelids"
@@ -16,31 +15,9 @@ import (
 const (
 	// maxServices bounds how many services with instances in several groups are checked.
 	maxServices = 200
-	// lostServiceRiskPeriod is how long a service whose last instance has departed counts as a risk to
-	// messages. It is limited because a client that has died with its node looks like a service, and
-	// never comes back.
-	lostServiceRiskPeriod = 15 * time.Minute
 	// deadEndRemedy is the advice for sessions that the segments lead to an instance that cannot serve them.
 	deadEndRemedy = "if that name is a service, give it a rule with prefer: nearest, and an instance in each group that joins segments"
 )
-
-// checkLostServices finds the services whose last instance has ended with a node that is down (protocol D8).
-// The applications of a node that is only cut off may have returned, and that node has a finding of its own.
-func (c *checker) checkLostServices(node *fsm.Node) (found Findings) {
-	lost := node.LostWhileDown()
-	if len(lost.Services) == 0 || node.Drained() || IsOnlyCutOff(node) || c.isLeavingGracefully(node) {
-		return nil
-	}
-	for _, service := range lost.Services {
-		f := newFinding(slimcppb.Reason_REASON_SERVICE_LOST, serviceSubject(service),
-			"%s has had no instance since %s: node %s went down with the last one", service, c.formatTime(lost.At), node.ID)
-		if c.now.Sub(lost.At) > lostServiceRiskPeriod {
-			f.Impact = None
-		}
-		found.add(f.withGroups(node.Group).withRelated(nodeSubject(node.ID)))
-	}
-	return found
-}
 
 // checkMultiGroupServices follows the first message of a session to each service that has instances in
 // several groups. For each service it reports at most one path that is too long, two dead ends for

@@ -113,6 +113,7 @@ func (t *tracer) explainNames(wanted NamePattern, group string) {
 	if t.failureCount == failuresBefore {
 		t.addRiskFinding(t.checkEndedInstances(routed))
 	}
+	t.explainRequired(wanted)
 	if omitted > 0 {
 		t.addLine("more instances that are announced: %d; name one to have it explained", omitted)
 	}

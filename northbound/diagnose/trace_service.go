@@ -223,23 +223,37 @@ func (t *tracer) checkDisconnectedInstance(w *serviceWalk, group string) *Findin
 	return nil
 }
 
-// checkEndedInstances returns a finding if each node that announces one of the instances was seen to end.
-// Such a node keeps its names until it departs.
-func (t *tracer) checkEndedInstances(instances []*fsm.NameRecord) *Finding {
-	var first *fsm.Node
+// checkEndedInstances returns a finding if each of the instances may have ended unnoticed. Its node was
+// seen to end, is cut off, or has just returned from a crash. Such a node keeps its names for a time.
+func (t *tracer) checkEndedInstances(instances []*fsm.NameRecord) (first *Finding) {
 	for _, record := range instances {
 		for _, announcer := range record.Announcers {
-			node, ok := t.view.Node(announcer.NodeID)
-			if ok && (node.Connected() || mayStillRun(node)) {
+			switch node, ok := t.view.Node(announcer.NodeID); {
+			case !ok:
+			case node.IsUnconfirmed(announcer, t.now):
+				lost := fsm.LostServices{Services: []string{fsm.ServiceOf(record.Name)}, At: node.Crash.ReturnedAt}
+				first = cmp.Or(first, t.lostServiceFindings(node, lost, node.Crash.RiskEndsAt())[0])
+			case node.Connected() || mayStillRun(node) && !node.HasSidecar():
 				return nil
+			default:
+				first = cmp.Or(first, unknownInstanceFinding(node))
 			}
-			first = cmp.Or(first, node)
 		}
 	}
-	if first == nil {
-		return nil
+	return first
+}
+
+// explainRequired adds to the trace that a service has fewer instances than it should. That fails no
+// trace, since the others may serve the caller.
+func (t *tracer) explainRequired(wanted NamePattern) {
+	for _, required := range t.view.Fleet().GetRequiredServices() {
+		if required.GetService() != fsm.ServiceOf(wanted.Name) {
+			continue
+		}
+		if f := t.checkRequiredService(required); f != nil {
+			t.addInfoFinding(f)
+		}
 	}
-	return unknownInstanceFinding(first)
 }
 
 func unknownInstanceFinding(node *fsm.Node) *Finding {

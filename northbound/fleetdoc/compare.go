@@ -57,6 +57,7 @@ func normalized(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 		fleet.Names = nil
 	}
 	slices.SortStableFunc(fleet.Secrets, func(a, b *slimcppb.GroupSecret) int { return cmp.Compare(a.GetGroup(), b.GetGroup()) })
+	slices.SortFunc(fleet.RequiredServices, func(a, b *slimcppb.RequiredService) int { return cmp.Compare(a.GetService(), b.GetService()) })
 	return fleet
 }
 

@@ -70,6 +70,9 @@ func (g generator) fleet() *slimcppb.FleetConfig {
 			f.Names = &slimcppb.NameRules{Rules: []*slimcppb.NameRule{{Match: "*/*/*"}}}
 		}
 	}
+	for _, service := range slices.Sorted(slices.Values(g.some([]string{"a/b/c", "a/b/d", "x/2021/z"}))) {
+		f.RequiredServices = append(f.RequiredServices, &slimcppb.RequiredService{Service: service, MinInstances: 1 + g.Uint32N(3)})
+	}
 	c := g.connection()
 	for _, group := range slices.Sorted(slices.Values(g.some(ruleGroups))) {
 		if settings := g.connection(); proto.Size(settings) > 0 {

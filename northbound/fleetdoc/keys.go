@@ -43,7 +43,7 @@ func fileSections(fleet *slimcppb.FleetConfig) []configKey {
 	limit := func(name string, n uint32) configKey { return scalar(name, stringIf(n > 0, fmt.Sprint(n))) }
 	return section("",
 		section("topology", segmentsKey(fleet.GetTopology().GetSegments()), templateKey(fleet.GetTopology().GetSegmentsTemplate()), authKey(fleet)),
-		namesKey(fleet.GetNames()),
+		namesKey(fleet.GetNames(), fleet.GetRequiredServices()),
 		guardKey(fleet.GetGuard()),
 		section("enforce_node_connection", append(connectionKeys(fleet.GetEnforcedConnection()), groupsKey(fleet.GetGroupConnections()))...),
 		section("sessions",
@@ -127,14 +127,28 @@ func authKey(fleet *slimcppb.FleetConfig) configKey {
 	return section("registration_auth", scalar("type", yamlValue(kind)), scalar("socket_path", stringIf(kind == fsm.SPIREAuth, config.Keep)), secrets)
 }
 
-func namesKey(names *slimcppb.NameRules) configKey {
+// namesKey returns the section of the rules. A required service joins the rule that names it, or follows as a
+// rule of its own.
+func namesKey(names *slimcppb.NameRules, required []*slimcppb.RequiredService) configKey {
 	groups := func(name string, l *slimcppb.GroupList) configKey {
 		return scalar(name, stringIf(l != nil, flowList(l.GetGroups())))
 	}
 	rules := configKey{name: "rules"}
-	for _, rule := range names.GetRules() {
+	indexByMatch := map[string]int{}
+	for i, rule := range names.GetRules() {
+		if rule.GetAnnounce() != nil || rule.GetExport() != nil || rule.GetNearest() { // Any other would become a rule that only counts.
+			indexByMatch[rule.GetMatch()] = i
+		}
 		rules.children = append(rules.children, item(scalar("match", yamlValue(rule.GetMatch())),
 			groups("announce", rule.GetAnnounce()), groups("export", rule.GetExport()), scalar("prefer", stringIf(rule.GetNearest(), "nearest"))))
+	}
+	for _, service := range required {
+		minimum := scalar("min_instances", fmt.Sprint(service.GetMinInstances()))
+		if at, ok := indexByMatch[service.GetService()]; ok {
+			rules.children[at].children = append(rules.children[at].children, minimum)
+		} else {
+			rules.children = append(rules.children, item(scalar("match", yamlValue(service.GetService())), minimum))
+		}
 	}
 	return section("names", scalar("mode", stringIf(names.GetReport(), "report")), rules)
 }

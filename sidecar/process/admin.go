@@ -41,12 +41,16 @@ func serveAdmin(listener net.Listener, s *sidecar.Sidecar, pod podChecks, option
 	if options.RouteWait != nil {
 		registry.MustRegister(routeWaitMetrics(options.RouteWait.Counts)...)
 	}
-	live := func() []admin.Check { return []admin.Check{{Name: "listening"}, pod.pairedCheck(s.Status())} }
+	live := func() []admin.Check {
+		return []admin.Check{{Name: "listening", Problem: s.WhyStuck()}, pod.pairedCheck(s.Status())}
+	}
 	ready := func() []admin.Check { return append(live(), pod.servedCheck(s.Status())) }
 	var stepping sync.Mutex
 	ending := func() {
 		if pod.isRestartingNode(s.Status()) {
-			return // Only the node restarts, and the pod stays. Stepping aside would also erase the history that shows a sidecar crashing in a loop.
+			// Only the node restarts, and the pod stays. Stepping aside would also erase the history that shows a sidecar crashing in a loop.
+			s.ExpectNodeRestart()
+			return
 		}
 		// Only one request at a time waits for the hub to step aside. Otherwise an unauthenticated
 		// client could use up the connections that the probes need.

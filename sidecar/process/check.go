@@ -2,7 +2,9 @@ package process
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/netip"
 	"slices"
@@ -10,11 +12,15 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/internal/auth"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // UsageError means that a setting which a flag can supply is missing or malformed.
 type UsageError struct{ error }
+
+// InvalidFileError is an error of the sidecar's file that lasts until that file is changed.
+type InvalidFileError struct{ error }
 
 // Check returns the errors and warnings that a sidecar would report at startup for a configuration
 // file. A missing key that a flag can supply is only a warning.
@@ -43,7 +49,11 @@ func (f configFile) check(ctx context.Context) (failures, warnings []input.Probl
 		if input.IsSkippedBlock(err) {
 			warnings = append(warnings, input.Problem{Key: key, Text: err.Error()})
 		} else if err != nil {
-			failures = append(failures, input.Problem{Key: key, Text: err.Error()})
+			// A certificate or a token that does not parse is in another file, and may be renewed by itself. So
+			// may a secret whose file is still empty.
+			isOfOtherFile := errors.As(err, new(*fs.PathError)) || errors.As(err, new(input.ContentError)) ||
+				errors.Is(err, auth.ErrShortSecret)
+			failures = append(failures, input.Problem{Key: key, Text: err.Error(), IsUnreadable: isOfOtherFile})
 		}
 	}
 	if f.Controller.Endpoint != "" {

@@ -60,6 +60,7 @@ func TestReleaseFiles(t *testing.T) {
 	})
 	t.Run("systemd", func(t *testing.T) { testPackage(t, base+".deb") })
 	t.Run("site", func(t *testing.T) { testJoinedSite(t, base+".deb") })
+	t.Run("unattended", func(t *testing.T) { testUnattendedSite(t, base+".deb") })
 	t.Run("hub", func(t *testing.T) { testHubStepsAside(t, base+".deb") })
 }
 

@@ -17,7 +17,7 @@ import (
 // as gentle as stopping.
 func TestAReplicaThatGoesForGoodCostsNoLink(t *testing.T) {
 	t.Parallel()
-	const exitRemoved = 10
+	exitCodes := map[string]int{"leave": 13, "remove": 10}
 	for name, goes := range map[string]func(t *testing.T, leader, going *process.Replica){
 		"leave": func(t *testing.T, _, going *process.Replica) {
 			going.MustOperate(t, "cluster", "leave")
@@ -36,7 +36,7 @@ func TestAReplicaThatGoesForGoodCostsNoLink(t *testing.T) {
 			before := linkEnds(t, o)
 
 			goes(t, leader, going)
-			if code := going.Wait(t, clusterTime); code != exitRemoved {
+			if code := going.Wait(t, clusterTime); code != exitCodes[name] {
 				t.Errorf("exit code %d: %s", code, lastLine(going.Process))
 			}
 			o.WaitConnected(t, f.nodes...)

@@ -40,7 +40,7 @@ func TestCrashLoopHidesNoLostService(t *testing.T) {
 					}
 				})
 				s.Start(node)
-				s.Settle()
+				bubble.Pass(16 * time.Minute)
 				s.expectNoFinding()
 			})
 		})
@@ -80,8 +80,8 @@ func TestCrashLoopShowsNoLostServiceOfANodeThatRunsOrIsDrained(t *testing.T) {
 		expectNoLoss("after a drain")
 		s.Apply(&slimcppb.Command{Payload: &slimcppb.Command_DrainNode{DrainNode: &slimcppb.DrainNode{NodeId: node.ID()}}})
 		s.Start(node)
-		bubble.Pass(20 * time.Second)
-		expectNoLoss("while the node runs")
+		bubble.Pass(16 * time.Minute)
+		expectNoLoss("when the node has run for long")
 	})
 }
 
@@ -91,7 +91,7 @@ func TestHubIsSpareAgainWhenItsCrashLoopHasEnded(t *testing.T) {
 		f.Settle()
 		crashLoop(f.World, f.b, time.Minute, func() {})
 		f.Start(f.b)
-		bubble.Pass(10 * time.Minute)
+		bubble.Pass(16 * time.Minute)
 		f.b.Kill()
 		bubble.Pass(5 * time.Second)
 		if status := (&model{t: t, w: f.World}).findings(); status.WithImpact().Any() {

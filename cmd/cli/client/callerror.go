@@ -113,7 +113,7 @@ func (e Endpoint) connectionHint(failure dial.CallFailure, program Program) stri
 	case e.TLS == nil && failure.HungUp:
 		return "the server may want TLS: " + program.tlsHint + "; or this is not its northbound port"
 	case e.TLS == nil:
-		return ""
+		return e.machineHint()
 	case own != nil && now.After(own.NotAfter) && !failure.BeforeOwnCertificate:
 		return "" // callError.Error already mentions the expired certificate.
 	case failure.NotTLS:

@@ -163,7 +163,7 @@ func (c *connectionFlags) applyContext() error {
 		}
 		return true
 	}
-	if takes(ServerFlag) {
+	if c.contextServers = saved.Server; takes(ServerFlag) {
 		c.server = saved.Server
 	}
 	if saved.BasicAuth+saved.TokenFile+saved.TokenCommand != "" && takes(BasicAuthFlag, TokenFileFlag, TokenCommandFlag) {

@@ -67,6 +67,7 @@ func (c *Client) Endpoints(command *cobra.Command) ([]Endpoint, error) {
 	return xslices.Map(c.dev.servers, func(address string) Endpoint {
 		replica := endpoints[0]
 		replica.Address, replica.Authorization = address, "" // The user's credentials are meant for another control plane, not the dev cluster.
+		replica.awaitsLocalSocket = false
 		return replica
 	}), nil
 }

@@ -46,6 +46,8 @@ const TokenCommandUsage = "a shell `command` that prints a bearer token, or an E
 
 // connectionFlags has the values of the flags that select the control plane and how to reach it.
 type connectionFlags struct {
+	// contextServers are the servers of the context that applies, also if a flag names another.
+	contextServers              string
 	configFile, server, timeout string
 	context                     string
 	basicAuth, tokenFile        string
@@ -166,7 +168,7 @@ func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, pro
 	if err != nil {
 		return nil, err
 	}
-	common := Endpoint{timeoutGiven: c.timeout != "", warnings: file.Warnings}
+	common := Endpoint{timeoutGiven: c.timeout != "", warnings: file.Warnings, contextServers: c.contextServers}
 	common.UserAgent, common.Headers = program.userAgent, file.Headers
 	if common.timeout, err = c.resolveTimeout(file, program); err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 	"github.com/slim-cp/slim-cp/test/rig/must"
@@ -15,6 +16,7 @@ import (
 func moveLocalSocket(t *testing.T) {
 	t.Helper()
 	LocalSocket = filepath.Join(t.TempDir(), "s")
+	ReplicaDir, SidecarDir = filepath.Join(t.TempDir(), "none"), filepath.Join(t.TempDir(), "none")
 }
 
 func listenAtLocalSocket(t *testing.T) {
@@ -69,5 +71,34 @@ func TestADeadLocalReplicaIsNamedAndNotReplaced(t *testing.T) {
 	RemoveDeadLocalSocket()
 	if tryLocalSocket(t.Context(), Endpoint{isDefault: true}).deadLocalSocket {
 		t.Error("the socket would keep commands from a dev cluster that starts now")
+	}
+}
+
+func TestAFailedCommandSaysWhatRunsOnItsMachine(t *testing.T) {
+	for want, dir := range map[string]*string{"systemctl status slim-cp": &ReplicaDir, "slim-cp sidecar status": &SidecarDir} {
+		moveLocalSocket(t)
+		*dir = t.TempDir()
+		got := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer}})
+		if hint := got.connectionHint(dial.CallFailure{}, SlimCP); !strings.Contains(hint, want) || strings.Contains(hint, ";") {
+			t.Errorf("the hint is %q, want %q", hint, want)
+		}
+		named := tryLocalSocket(t.Context(), Endpoint{Endpoint: dial.Endpoint{Address: DefaultServer}})
+		if hint := named.connectionHint(dial.CallFailure{}, SlimCP); hint != "" {
+			t.Errorf("the hint for a server that was named is %q", hint)
+		}
+	}
+}
+
+func TestAWaitFindsALocalSocketThatOpensLater(t *testing.T) {
+	moveLocalSocket(t)
+	first := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer}})
+	servers := newServerPool([]Endpoint{first}, time.Second)
+	defer servers.close()
+	if servers.lookForLocalSocket(t.Context()); servers.current().Address != DefaultServer {
+		t.Errorf("without the socket the command asks %s", servers.current().Address)
+	}
+	listenAtLocalSocket(t)
+	if servers.lookForLocalSocket(t.Context()); servers.current().Address != "unix://"+LocalSocket {
+		t.Errorf("the command asks %s", servers.current().Address)
 	}
 }

@@ -29,6 +29,7 @@ func (c *Client) Poll[Answer any](
 ) (last *Answer, timeout time.Duration, err error) {
 	err = c.connectServers(command, limit, action, func(ctx context.Context, servers *serverPool) (err error) {
 		poll := func(ctx context.Context) (seen *Answer, err error) {
+			servers.lookForLocalSocket(ctx)
 			err = servers.call(ctx, func(ctx context.Context, api API) (err error) {
 				seen, err = query(ctx, api)
 				return err

@@ -36,6 +36,10 @@ type Endpoint struct {
 	deniedLocalSocket bool
 	// deadLocalSocket is true if the socket is there, but its replica is not running.
 	deadLocalSocket bool
+	// awaitsLocalSocket is true if the endpoint only stands in for that socket, which did not answer.
+	awaitsLocalSocket bool
+	// contextServers are those of the context that gave the endpoint its settings, or "".
+	contextServers string
 }
 
 // serverPool sends calls to the first available of several endpoints. It is not safe for concurrent use.

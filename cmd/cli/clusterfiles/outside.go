@@ -27,7 +27,8 @@ func (d *directory) outsideInputs(replica Replica, shared *yaml.Node) (inputs []
 		}
 	}
 	ignore := func(int, string, string) {}
-	input.Resolver{Sources: map[string]input.Source{"file": noting(""), "env": noting("$")}, Fail: ignore, Warn: ignore}.Resolve(shared)
+	sources := map[string]input.Source{"file": noting(""), "env": noting("$")}
+	input.Resolver{Sources: sources, Fail: ignore, FailToRead: ignore, Warn: ignore}.Resolve(shared)
 	for key, values := range flatten(shared) {
 		for _, value := range values {
 			if readFileKey.MatchString(key) && strings.HasPrefix(value, "/") {

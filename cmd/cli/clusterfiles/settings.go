@@ -244,7 +244,7 @@ func findReferences(text string) (keys map[string]bool, malformed []input.Proble
 		}
 	}
 	sources := map[string]input.Source{"env": elsewhere, "file": elsewhere}
-	input.Resolver{Sources: sources, Fail: fail, Warn: func(int, string, string) {}}.Resolve(tree)
+	input.Resolver{Sources: sources, Fail: fail, FailToRead: fail, Warn: func(int, string, string) {}}.Resolve(tree)
 	return keys, malformed
 }
 

@@ -15,6 +15,9 @@ const (
 	UnknownOutcome = 3
 	// NotConverged means that the fleet has not reached the wanted state in time.
 	NotConverged = 4
+	// InvalidFile means that a replica or a sidecar cannot start until its file is corrected, so that a
+	// supervisor need not try again. It is EX_CONFIG of sysexits.h.
+	InvalidFile = 78
 )
 
 // Code returns the exit code for an error: Done for nil, the result of the error's ExitCode
@@ -42,6 +45,18 @@ func (e *codeError) ExitCode() int { return e.code }
 
 // WithCode returns an error that reads like cause, and has the exit code.
 func WithCode(code int, cause error) error { return &codeError{code, cause} }
+
+// Quietly is an exit code for an outcome that is no fault. It is an error only to reach the end of the
+// program, which prints nothing for it.
+type Quietly int
+
+func (q Quietly) Error() string { return fmt.Sprintf("exit code %d", int(q)) }
+
+// ExitCode returns the code.
+func (q Quietly) ExitCode() int { return int(q) }
+
+// Lines returns the lines to print: none.
+func (Quietly) Lines() []string { return nil }
 
 // UsageErrorf returns an error with the code Usage: the command was called wrongly, and nothing was attempted.
 func UsageErrorf(text string, args ...any) error {

@@ -48,9 +48,12 @@ type groupJoin struct {
 	dialRoute string
 	// keptEdits is true if edited files were kept, so that the flags have had no effect.
 	keptEdits       bool
+	edited          []string
 	warnings, notes []string
 	// changed is true if the run has written a file of the site.
 	changed bool
+	// isReconfigured is true in "group configure", whose site may well be running.
+	isReconfigured bool
 }
 
 // NewCommand builds "slim-cp group join". newContext returns the context in which it works, which ends
@@ -88,31 +91,15 @@ func NewCommand(newContext func(*cobra.Command) (context.Context, context.Cancel
 				return err
 			}
 			j.printProxyNote(command)
-			return cmp.Or(j.print(command), exit.IfHubsMissed(j.response.GetMissedBy()))
+			return cmp.Or(j.print(command, "has joined"), exit.IfHubsMissed(j.response.GetMissedBy()))
 		},
 	}
 	flags := command.Flags()
 	flags.StringVar(&j.Dir, "dir", "slim-site", "the `directory` for the files")
 	flags.BoolVar(&j.force, "force", false, "keep no flag of an earlier run, and replace files that were edited, keeping NAME.old, or that another invitation has left there")
-	flags.StringVar(&j.NodeID, "node-id", "", "the node's `id` in its group (default: the name of the host, or of the pod)")
-	flags.StringVar(&j.Listen, "listen", "", "`IP:PORT` at which applications connect (default 127.0.0.1:46357; in a pod 0.0.0.0:46357)")
-	flags.StringVar(&j.External, "external-endpoint", "", "`HOST:PORT` at which other groups dial this site; the sidecar listens on that port, with mTLS (default: it only dials)")
-	flags.StringVar(&j.LinkListen, "link-listen", "",
-		"loopback `IP:PORT` at which the node takes those links from the sidecar (default "+defaultLinkListen+", or one that follows from --sidecar-listen)")
-	flags.StringVar(&j.CertFile, "cert-file", "", "`file` with a certificate by which the node serves the external endpoint itself, without mTLS")
-	flags.StringVar(&j.KeyFile, "key-file", "", "`file` with the key of that certificate")
-	flags.StringVar(&j.linkCAFile, "link-ca-file", "", "`file` with the CA of the sites that use --cert-file (default: that of the invitation)")
-	flags.BoolVar(&j.MTLSOnly, "mtls-only", false, "trust no CA on links, only the keys of neighbours; the site then cannot dial one that uses --cert-file")
-	flags.BoolVar(&j.LowLatency, "low-latency", false,
-		"for nodes before 3.5: let the sidecar dial the links, and give applications a Unix socket; a sidecar that hangs then cuts the site off")
-	flags.BoolVar(&j.noSidecar, "no-sidecar", false, "let the node connect to the control plane by itself")
-	flags.StringVar(&j.Sidecar, "sidecar-listen", defaultSidecar, "loopback `IP:PORT` at which the sidecar serves the node")
-	flags.BoolVar(&j.Kubernetes, "kubernetes", false, "write Secrets and values for the chart slim-site instead, and a kustomization for upstream's chart")
-	flags.StringVar(&j.namespace, "namespace", "", "with --kubernetes: the `namespace` in the printed commands (default slim-GROUP)")
 	flags.StringVar(&j.Via, "via", "", "redeem at this `HOST:PORT`, such as a port-forward; the certificate must still have the invitation's name, and the files keep its address")
-	cmdline.CompleteFlag(command, "namespace", cobra.NoFileCompletions)
 	cmdline.CompleteFlag(command, "via", cobra.NoFileCompletions)
-	flags.StringVar(&j.Image, "image", "", "with --kubernetes: the `image` of slim-cp, for the sidecar")
+	j.defineSettings(command)
 	return command
 }
 
@@ -140,10 +127,16 @@ func (j *groupJoin) checkInput(ctx context.Context, line *slimcppb.InvitationLin
 	if j.Addresses, err = site.TLSAddresses(line.GetAddresses()); err != nil {
 		return errors.New("the invitation has a wrong address")
 	}
+	return j.checkSettings(ctx)
+}
+
+// checkSettings validates the flags, and reads the files that they name.
+func (j *groupJoin) checkSettings(ctx context.Context) (err error) {
 	if err := j.checkFlags(); err != nil {
 		return err
 	}
-	if j.linkCAFile != "" {
+	hasLoadedCAs := j.isReconfigured && slices.Contains(j.keptFlags, "--link-ca-file") // The file of the join may be gone.
+	if j.linkCAFile != "" && !hasLoadedCAs {
 		if j.LinkAuthorities, err = site.ReadAuthorities(ctx, j.linkCAFile); err != nil {
 			return fmt.Errorf("--link-ca-file: %w", err)
 		}
@@ -222,14 +215,25 @@ func (j *groupJoin) run(ctx context.Context, line *slimcppb.InvitationLine) erro
 			unignore()
 			_, _ = os.Remove(draft), os.Remove(j.Dir) // Removing the directory fails unless it is empty.
 		} else if refused {
-			err = fmt.Errorf("%w (the files of an earlier run in %s are unchanged)", err, j.Dir)
+			err = fmt.Errorf(`%w (the files of an earlier run in %s are unchanged; "slim-cp group configure" changes them)`, err, j.Dir)
 		}
 		return err
 	}
 	if err := j.writeSiteFiles(); err != nil {
 		return fmt.Errorf("%w (the invitation is redeemed: run the same command again)", err)
 	}
+	if len(j.edited) > 0 {
+		j.warnf("%s", j.editedText())
+	}
+	if len(j.keptFlags) > 0 {
+		j.notef("Some flags are %s.", j.keptFlagsText())
+	}
 	return nil
+}
+
+func (j *groupJoin) editedText() string {
+	return "the settings stay as they are, since these files are from an older version or were edited: " +
+		strings.Join(j.edited, ", ") + "; --force replaces them"
 }
 
 // loadOrCreateSecret loads the group's secret that an earlier run with this invitation saved at path,
@@ -256,17 +260,10 @@ func (j *groupJoin) writeSiteFiles() error {
 		return err
 	}
 	j.changed = outcome.Wrote // The first run with an invitation always writes its secret.
-	if j.keptEdits = len(outcome.Edited) > 0; j.keptEdits {
-		j.warnf("the settings stay as they are, since these files are from an older version or were edited: %s; --force replaces them",
-			strings.Join(outcome.Edited, ", "))
-	}
-	if !j.keptEdits {
+	if j.edited, j.keptEdits = outcome.Edited, len(outcome.Edited) > 0; !j.keptEdits {
 		if err := j.flagsToRecord().Save(j.Dir); err != nil {
 			return err
 		}
-	}
-	if len(j.keptFlags) > 0 {
-		j.notef("Some flags are %s.", j.keptFlagsText())
 	}
 	if len(outcome.Replaced) > 0 {
 		j.warnf("these files were replaced: %s; restart the site if it runs", strings.Join(outcome.Replaced, ", "))

@@ -16,7 +16,7 @@ import (
 
 // print writes the result of the join: warnings about what keeps the site from working, and the
 // commands that start it.
-func (j *groupJoin) print(command *cobra.Command) error {
+func (j *groupJoin) print(command *cobra.Command, outcome string) error {
 	j.warnOfObstacles()
 	j.warnOfExposure()
 	output.Warn(command, j.warnings...)
@@ -24,13 +24,16 @@ func (j *groupJoin) print(command *cobra.Command) error {
 		fmt.Fprintln(command.ErrOrStderr(), note)
 	}
 	commands := j.startCommands()
-	text := fmt.Sprintf("Group %s has joined, and its files are in %s.\n", output.Printable(j.Group), output.Printable(j.Dir))
+	text := fmt.Sprintf("Group %s %s, and its files are in %s.\n", output.Printable(j.Group), outcome, output.Printable(j.Dir))
 	if j.Kubernetes {
 		text += "Its .gitignore keeps secret.yaml out of git, so keep a copy of that file elsewhere.\n"
 	}
 	heading := "Start its node:"
 	if j.Service != nil {
 		heading = "Start its node, as root:"
+	}
+	if j.isReconfigured {
+		heading, commands = j.restartCommands(heading, commands)
 	}
 	document := map[string]any{"group": j.Group, "dir": j.Dir, "commands": commands, "changed": j.changed}
 	if j.LowLatency && !j.keptEdits {

@@ -19,7 +19,7 @@ import (
 const tunnelSetting = "tunnel"
 
 // flagsOfOneRun say how to join, and are no settings of the site.
-var flagsOfOneRun = []string{"dir", "force", "via"}
+var flagsOfOneRun = []string{"dir", "force", "via", "unset"}
 
 // keepEarlierFlags gives each flag that this run lacks the value that it had in the earlier run with the
 // same invitation. With --force, only this run's flags count.
@@ -30,6 +30,11 @@ func (j *groupJoin) keepEarlierFlags(ctx context.Context, draft string) (err err
 	if j.earlier, err = site.ReadFlags(ctx, j.Dir); err != nil {
 		return fmt.Errorf("%w; --force takes only the flags that you give", err)
 	}
+	return j.takeOverEarlierFlags()
+}
+
+// takeOverEarlierFlags sets the flags in j.earlier that this run lacks.
+func (j *groupJoin) takeOverEarlierFlags() error {
 	for _, name := range slices.Sorted(maps.Keys(j.earlier)) {
 		flag := j.settings.Lookup(name)
 		isDefaultID := name == "node-id" && j.earlier[name] == hostLabel()

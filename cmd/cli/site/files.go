@@ -54,6 +54,9 @@ type Site struct {
 	Kubernetes bool
 	Cert, Key  []byte
 	Image      string
+
+	// authorityFiles are those that LoadMembership has found. They stay as they are, unless their CAs change.
+	authorityFiles map[string]authorityFile
 }
 
 // Files maps the name of a file to its content.
@@ -146,8 +149,8 @@ func (s Site) Files() (Files, error) {
 	}
 	l := layout{Site: s, NodeDir: s.Dir, SettingsDir: s.Dir, SidecarDir: s.Dir + "/" + SidecarDir}
 	files := Files{secretFile: []byte(s.Secret)}
-	files.addAuthorities("ca.pem", s.Authorities)
-	files.addAuthorities("link-ca.pem", s.LinkAuthorities)
+	s.addAuthorities(files, "ca.pem", s.Authorities)
+	s.addAuthorities(files, "link-ca.pem", s.LinkAuthorities)
 	names := []string{"node.yaml"}
 	if s.Sidecar != "" {
 		names = append(names, "sidecar.yaml")
@@ -166,11 +169,11 @@ func (s Site) Files() (Files, error) {
 func (s Site) manifests() (Files, error) {
 	l := layout{Site: s, NodeDir: "/etc/slim", SettingsDir: "/etc/slim-cp-sidecar", SidecarDir: StateDir}
 	files, ofNode, credentials := Files{}, Files{}, Files{secretFile: []byte(s.Secret)}
-	credentials.addAuthorities("ca.pem", s.Authorities)
+	s.addAuthorities(credentials, "ca.pem", s.Authorities)
 	if s.HasMTLS() {
-		credentials.addAuthorities("link-ca.pem", s.LinkAuthorities)
+		s.addAuthorities(credentials, "link-ca.pem", s.LinkAuthorities)
 	} else {
-		ofNode.addAuthorities("link-ca.pem", s.LinkAuthorities)
+		s.addAuthorities(ofNode, "link-ca.pem", s.LinkAuthorities)
 	}
 	if s.CertFile != "" {
 		l.CertFile, l.KeyFile, ofNode["node.pem"], ofNode["node.key"] = l.NodeDir+"/node.pem", l.NodeDir+"/node.key", s.Cert, s.Key
@@ -196,7 +199,11 @@ func (s Site) manifests() (Files, error) {
 	return files, errors.Join(err, l.render(files, "values.yaml", "kustomization.yaml", "networkpolicy.yaml"))
 }
 
-func (f Files) addAuthorities(name string, certificates [][]byte) {
+func (s Site) addAuthorities(f Files, name string, certificates [][]byte) {
+	if present, ok := s.authorityFiles[name]; ok && slices.EqualFunc(present.certificates, certificates, bytes.Equal) {
+		f[name] = present.content
+		return
+	}
 	for _, der := range certificates {
 		f[name] = append(f[name], pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}

@@ -65,8 +65,14 @@ func (s Site) MissingNodeProgramPath() string {
 }
 
 // ServiceCommands returns the shell commands that start the site under systemd.
-func (s Site) ServiceCommands() []string {
-	start := "systemctl enable --now " + sidecarUnit + " " + nodeUnit
+func (s Site) ServiceCommands() []string { return s.unitCommands("systemctl enable --now " + units) }
+
+// ServiceRestartCommands returns those that restart it with new files.
+func (s Site) ServiceRestartCommands() []string { return s.unitCommands("systemctl restart " + units) }
+
+const units = sidecarUnit + " " + nodeUnit
+
+func (s Site) unitCommands(start string) []string {
 	if !s.HasPrivilegedPort() {
 		return []string{start}
 	}

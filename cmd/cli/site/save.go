@@ -75,7 +75,11 @@ func (s Site) Save(force bool) (SaveResult, error) {
 	// for the systemd units.
 	due := slices.Concat(missing, replaced)
 	if s.Service != nil && (force || !bytes.Equal(written, sums)) {
-		due, err = names, s.Service.grantGroupAccess(s.Dir)
+		isKeptLink := func(name string) bool { // It may lead to a file that something else renews.
+			_, err := os.Readlink(filepath.Join(s.Dir, name))
+			return err == nil && !slices.Contains(due, name)
+		}
+		due, err = slices.DeleteFunc(slices.Clone(names), isKeptLink), s.Service.grantGroupAccess(s.Dir)
 	}
 	if err := errors.Join(err, s.write(files, due)); err != nil {
 		return SaveResult{}, err

@@ -9,8 +9,7 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// localUser is the name of every caller on a Unix socket, since gRPC does not learn their user names
-// from the system.
+// localUser is the name by which a grant matches every caller on a Unix socket.
 const localUser = "local user"
 
 // FromPeer returns the caller at the other end of a call's connection: the subject of a client
@@ -26,6 +25,9 @@ func FromPeer(ctx context.Context) Caller {
 	}
 	if from.Addr.Network() == "unix" {
 		c := Caller{Name: localUser, AuthMethod: Unix, Names: []string{localUser}}
+		if socket, ok := from.LocalAddr.(userAddr); ok {
+			c.Name += " " + socket.user()
+		}
 		if from.LocalAddr != nil { // use the listener's path, since the client's socket has no name
 			c.Address = from.LocalAddr.String()
 		}

@@ -58,6 +58,7 @@ func (f Format) Read(ctx context.Context, path string, to any) (warnings []strin
 func (f Format) Decode(ctx context.Context, content []byte, to any) (failures, warnings []Problem) {
 	resolver := Resolver{
 		Syntax: f.Syntax, Sources: SystemSources(ctx), Fail: Settings.Collect("", &failures), Warn: Settings.Collect("", &warnings),
+		FailToRead: Settings.CollectUnreadable("", &failures),
 	}
 	root, _ := resolver.Parse(content, Settings)
 	if root == nil {

@@ -113,7 +113,7 @@ func ReadCertificates(ctx context.Context, path string) ([]*x509.Certificate, er
 	}
 	all, err := ParseCertificates(content)
 	if err != nil {
-		err = fmt.Errorf("%s: %w", path, err)
+		err = ContentError{fmt.Errorf("%s: %w", path, err)}
 	}
 	return all, err
 }
@@ -170,7 +170,12 @@ func ReadKeyPair(ctx context.Context, chainFile, keyFile string) (pair tls.Certi
 		pair, err = ParseKeyPair(chain, key)
 	}
 	if err != nil {
-		err = fmt.Errorf("certificate %s with key %s: %w", chainFile, keyFile, err)
+		err = ContentError{fmt.Errorf("certificate %s with key %s: %w", chainFile, keyFile, err)}
 	}
 	return pair, err
 }
+
+// ContentError is the error for a file of certificates or keys that cannot be used.
+type ContentError struct{ error }
+
+func (e ContentError) Unwrap() error { return e.error }

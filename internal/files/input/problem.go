@@ -2,6 +2,7 @@ package input
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -16,6 +17,9 @@ type Problem struct {
 	Warning bool
 	// IsUnknownKey is true for a problem of a replica's file that no other value of the key would cure.
 	IsUnknownKey bool
+	// IsUnreadable is true if a file or variable that the file names cannot be used. That may pass
+	// without any change of the file.
+	IsUnreadable bool
 }
 
 // Error returns the problem on one line: "FILE:LINE: KEY: TEXT", or "line LINE: KEY: TEXT" if it has no file.
@@ -42,10 +46,23 @@ type ReportFunc func(line int, key, text string)
 func (k Kind) MaxProblems() int { return k.maxProblems }
 
 // Collect returns a ReportFunc that appends the problems of a file to a list, until that has MaxProblems.
-func (k Kind) Collect(file string, list *[]Problem) ReportFunc {
+func (k Kind) Collect(file string, list *[]Problem) ReportFunc { return k.collect(file, list, false) }
+
+// CollectUnreadable is Collect for the problems that have IsUnreadable set.
+func (k Kind) CollectUnreadable(file string, list *[]Problem) ReportFunc {
+	return k.collect(file, list, true)
+}
+
+// IsInvalid reports whether a file's problems last until the file is changed. They may not if anything
+// is unreadable, since a missing value can cause further problems.
+func IsInvalid(problems []Problem) bool {
+	return len(problems) > 0 && !slices.ContainsFunc(problems, func(p Problem) bool { return p.IsUnreadable })
+}
+
+func (k Kind) collect(file string, list *[]Problem, isUnreadable bool) ReportFunc {
 	return func(line int, key, text string) {
 		if len(*list) < k.maxProblems {
-			*list = append(*list, Problem{File: file, Line: line, Key: key, Text: text})
+			*list = append(*list, Problem{File: file, Line: line, Key: key, Text: text, IsUnreadable: isUnreadable})
 		}
 	}
 }

@@ -49,8 +49,9 @@ type Resolver struct {
 	Sources map[string]Source
 	// Verbatim, if set, reports whether a key's value is read as a node would read its file: a
 	// reference that is the whole value then keeps its final line ending.
-	Verbatim   func(key string) bool
-	Fail, Warn ReportFunc
+	Verbatim func(key string) bool
+	// FailToRead gets the errors of Sources, and Fail all others.
+	Fail, FailToRead, Warn ReportFunc
 }
 
 // Parse is ParseYAML followed by Resolve, and passes all errors to Fail. The root is nil if the file has
@@ -301,7 +302,7 @@ func (r *resolution) lookup(line int, path, reference string) (string, bool) {
 	}
 	content, err := fetch(argument)
 	if err != nil {
-		r.Fail(line, path, fmt.Sprintf("reference %q: %v", "${"+reference+"}", err))
+		r.FailToRead(line, path, fmt.Sprintf("reference %q: %v", "${"+reference+"}", err))
 		return "", false
 	}
 	return content, true

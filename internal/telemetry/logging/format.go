@@ -65,18 +65,13 @@ func stringifyArgs(args []any) []any {
 	return args
 }
 
-// jsonLine wraps a plain line in a JSON object. Such a line comes from a library, or is the process's
-// final error.
-func jsonLine(line []byte) []byte {
+// jsonLine wraps a plain line in a JSON object.
+func jsonLine(level hclog.Level, line []byte) []byte {
 	if bytes.HasPrefix(line, []byte("{")) {
 		return line
 	}
-	level := "warn"
-	if bytes.HasPrefix(line, []byte("Error: ")) {
-		level = "error"
-	}
 	wrapped, _ := json.Marshal(map[string]string{ // encoding strings cannot fail
-		"@level": level, "@message": string(bytes.TrimSpace(line)), "@timestamp": time.Now().Format(time.RFC3339Nano),
+		"@level": level.String(), "@message": string(bytes.TrimSpace(line)), "@timestamp": time.Now().Format(time.RFC3339Nano),
 	})
 	return append(wrapped, '\n')
 }

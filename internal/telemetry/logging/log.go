@@ -124,5 +124,8 @@ func (w levelWriter) LevelWrite(level hclog.Level, line []byte) (int, error) {
 	if !w.log.deliver(level, strings.TrimSuffix(text, "\n")) {
 		return len(line), nil
 	}
+	if out, ok := w.Writer.(hclog.LevelWriter); ok {
+		return out.LevelWrite(level, line)
+	}
 	return w.Write(line)
 }

@@ -1,2 +1,3 @@
-// Package systemd sends the messages of a service of Type=notify.
+// Package systemd speaks to the service manager: the messages of Type=notify, the watchdog, and the
+// priorities of the journal.
 package systemd

@@ -86,6 +86,7 @@ const (
 	Reason_REASON_REPLICAS_UNREACHED      Reason = 83  // a sidecar reaches only one of several replicas
 	Reason_REASON_SHARED_IDENTITY         Reason = 84  // two instances of an application have one identity, and so one id
 	Reason_REASON_REPLICA_FAILED          Reason = 85  // a replica is down or out of service
+	Reason_REASON_TOO_FEW_INSTANCES       Reason = 86  // a service has fewer reachable instances than its rule's min_instances
 	Reason_REASON_NO_LEADER               Reason = 90  // the replica that answers knows no leader
 	Reason_REASON_QUORUM_LOST             Reason = 91  // too few voters answer to elect a leader
 	Reason_REASON_REPLICA_CUT_OFF         Reason = 92  // a replica hears no leader, although another member does
@@ -169,6 +170,7 @@ var (
 		83:  "REASON_REPLICAS_UNREACHED",
 		84:  "REASON_SHARED_IDENTITY",
 		85:  "REASON_REPLICA_FAILED",
+		86:  "REASON_TOO_FEW_INSTANCES",
 		90:  "REASON_NO_LEADER",
 		91:  "REASON_QUORUM_LOST",
 		92:  "REASON_REPLICA_CUT_OFF",
@@ -249,6 +251,7 @@ var (
 		"REASON_REPLICAS_UNREACHED":      83,
 		"REASON_SHARED_IDENTITY":         84,
 		"REASON_REPLICA_FAILED":          85,
+		"REASON_TOO_FEW_INSTANCES":       86,
 		"REASON_NO_LEADER":               90,
 		"REASON_QUORUM_LOST":             91,
 		"REASON_REPLICA_CUT_OFF":         92,
@@ -4280,7 +4283,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xd1\x10\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xef\x10\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -4341,7 +4344,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x14REASON_HUB_HELD_DOWN\x10R\x12\x1d\n" +
 	"\x19REASON_REPLICAS_UNREACHED\x10S\x12\x1a\n" +
 	"\x16REASON_SHARED_IDENTITY\x10T\x12\x19\n" +
-	"\x15REASON_REPLICA_FAILED\x10U\x12\x14\n" +
+	"\x15REASON_REPLICA_FAILED\x10U\x12\x1c\n" +
+	"\x18REASON_TOO_FEW_INSTANCES\x10V\x12\x14\n" +
 	"\x10REASON_NO_LEADER\x10Z\x12\x16\n" +
 	"\x12REASON_QUORUM_LOST\x10[\x12\x1a\n" +
 	"\x16REASON_REPLICA_CUT_OFF\x10\\\x12\x1b\n" +

@@ -1089,9 +1089,11 @@ type RegisterNode struct {
 	// The kind of credential that the node has presented: see fsm.Session.Credential. Schema 6.
 	Credential string `protobuf:"bytes,20,opt,name=credential,proto3" json:"credential,omitempty"`
 	// True if the sidecar gives the node the files for links with mTLS (protocol H6). Schema 7.
-	LinkKey       bool `protobuf:"varint,21,opt,name=link_key,json=linkKey,proto3" json:"link_key,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LinkKey bool `protobuf:"varint,21,opt,name=link_key,json=linkKey,proto3" json:"link_key,omitempty"`
+	// True if the sidecar knows that the node's last run has ended with a clean stop (protocol D8). Schema 13.
+	FollowsCleanStop bool `protobuf:"varint,22,opt,name=follows_clean_stop,json=followsCleanStop,proto3" json:"follows_clean_stop,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RegisterNode) Reset() {
@@ -1229,6 +1231,13 @@ func (x *RegisterNode) GetLinkKey() bool {
 	return false
 }
 
+func (x *RegisterNode) GetFollowsCleanStop() bool {
+	if x != nil {
+		return x.FollowsCleanStop
+	}
+	return false
+}
+
 // HoldSession records that a session from before schema 6 has a sidecar (protocol H1). Schema 6.
 type HoldSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1335,7 +1344,8 @@ type SessionLost struct {
 	Reason  LossReason             `protobuf:"varint,2,opt,name=reason,proto3,enum=slimcp.v1.LossReason" json:"reason,omitempty"`
 	// Set if the sidecar has reported that its node has ended (protocol H3). Schema 6.
 	GoneNodeId    string `protobuf:"bytes,3,opt,name=gone_node_id,json=goneNodeId,proto3" json:"gone_node_id,omitempty"`
-	Goodbye       bool   `protobuf:"varint,4,opt,name=goodbye,proto3" json:"goodbye,omitempty"` // The node gone_node_id will not return (protocol D9). Schema 8.
+	Goodbye       bool   `protobuf:"varint,4,opt,name=goodbye,proto3" json:"goodbye,omitempty"`                         // The node gone_node_id will not return (protocol D9). Schema 8.
+	NodeFailed    bool   `protobuf:"varint,5,opt,name=node_failed,json=nodeFailed,proto3" json:"node_failed,omitempty"` // The node gone_node_id has crashed or hung (protocol D8). Schema 13.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1394,6 +1404,13 @@ func (x *SessionLost) GetGoneNodeId() string {
 func (x *SessionLost) GetGoodbye() bool {
 	if x != nil {
 		return x.Goodbye
+	}
+	return false
+}
+
+func (x *SessionLost) GetNodeFailed() bool {
+	if x != nil {
+		return x.NodeFailed
 	}
 	return false
 }
@@ -5013,7 +5030,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x0eset_clock_back\x18Z \x01(\v2\x17.slimcp.v1.SetClockBackH\x00R\fsetClockBack\x125\n" +
 	"\n" +
 	"name_limit\x18[ \x01(\v2\x14.slimcp.v1.NameLimitH\x00R\tnameLimitB\t\n" +
-	"\apayload\"\xa2\x04\n" +
+	"\apayload\"\xd0\x04\n" +
 	"\fRegisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x12\n" +
@@ -5033,18 +5050,21 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"credential\x18\x14 \x01(\tR\n" +
 	"credential\x12\x19\n" +
-	"\blink_key\x18\x15 \x01(\bR\alinkKey\"?\n" +
+	"\blink_key\x18\x15 \x01(\bR\alinkKey\x12,\n" +
+	"\x12follows_clean_stop\x18\x16 \x01(\bR\x10followsCleanStop\"?\n" +
 	"\vHoldSession\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\"C\n" +
 	"\fReportedLink\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12\x1a\n" +
-	"\bincoming\x18\x02 \x01(\bR\bincoming\"\xaa\x01\n" +
+	"\bincoming\x18\x02 \x01(\bR\bincoming\"\xcb\x01\n" +
 	"\vSessionLost\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\x12 \n" +
 	"\fgone_node_id\x18\x03 \x01(\tR\n" +
 	"goneNodeId\x12\x18\n" +
-	"\agoodbye\x18\x04 \x01(\bR\agoodbye\"B\n" +
+	"\agoodbye\x18\x04 \x01(\bR\agoodbye\x12\x1f\n" +
+	"\vnode_failed\x18\x05 \x01(\bR\n" +
+	"nodeFailed\"B\n" +
 	"\x0eDeregisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\"`\n" +
 	"\n" +

@@ -2051,8 +2051,10 @@ func (*RemovalNoticeResponse) Descriptor() ([]byte, []int) {
 }
 
 type ReleaseRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ReplicaId string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	// The entry for the audit list, which a replica that has left cannot write by itself. Absent: none.
+	Caller        *Caller `protobuf:"bytes,2,opt,name=caller,proto3" json:"caller,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2092,6 +2094,13 @@ func (x *ReleaseRequest) GetReplicaId() string {
 		return x.ReplicaId
 	}
 	return ""
+}
+
+func (x *ReleaseRequest) GetCaller() *Caller {
+	if x != nil {
+		return x.Caller
+	}
+	return nil
 }
 
 type ReleaseResponse struct {
@@ -2531,10 +2540,11 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x14RemovalNoticeRequest\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\"\x17\n" +
-	"\x15RemovalNoticeResponse\"/\n" +
+	"\x15RemovalNoticeResponse\"Z\n" +
 	"\x0eReleaseRequest\x12\x1d\n" +
 	"\n" +
-	"replica_id\x18\x01 \x01(\tR\treplicaId\"\x11\n" +
+	"replica_id\x18\x01 \x01(\tR\treplicaId\x12)\n" +
+	"\x06caller\x18\x02 \x01(\v2\x11.slimcp.v1.CallerR\x06caller\"\x11\n" +
 	"\x0fReleaseResponse\"Z\n" +
 	"\x17CorruptionNoticeRequest\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12'\n" +
@@ -2643,7 +2653,8 @@ var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(*SnapshotSchedule)(nil),         // 36: slimcp.v1.SnapshotSchedule
 	(*CertificateExpiry)(nil),        // 37: slimcp.v1.CertificateExpiry
 	(*Finding)(nil),                  // 38: slimcp.v1.Finding
-	(*Part)(nil),                     // 39: slimcp.v1.Part
+	(*Caller)(nil),                   // 39: slimcp.v1.Caller
+	(*Part)(nil),                     // 40: slimcp.v1.Part
 }
 var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Hello.kind:type_name -> slimcp.v1.ConnectionKind
@@ -2661,35 +2672,36 @@ var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	15, // 12: slimcp.v1.ConfirmRepairRequest.witness:type_name -> slimcp.v1.Witness
 	21, // 13: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
 	2,  // 14: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
-	8,  // 15: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
-	12, // 16: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
-	17, // 17: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
-	19, // 18: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
-	22, // 19: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
-	24, // 20: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
-	26, // 21: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
-	28, // 22: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
-	30, // 23: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
-	14, // 24: slimcp.v1.ReplicaService.ConfirmRepair:input_type -> slimcp.v1.ConfirmRepairRequest
-	7,  // 25: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
-	32, // 26: slimcp.v1.ElectionService.MayStand:input_type -> slimcp.v1.MayStandRequest
-	9,  // 27: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
-	13, // 28: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
-	18, // 29: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
-	20, // 30: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
-	23, // 31: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
-	25, // 32: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
-	27, // 33: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
-	29, // 34: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
-	31, // 35: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
-	16, // 36: slimcp.v1.ReplicaService.ConfirmRepair:output_type -> slimcp.v1.ConfirmRepairResponse
-	39, // 37: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
-	33, // 38: slimcp.v1.ElectionService.MayStand:output_type -> slimcp.v1.MayStandResponse
-	27, // [27:39] is the sub-list for method output_type
-	15, // [15:27] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	39, // 15: slimcp.v1.ReleaseRequest.caller:type_name -> slimcp.v1.Caller
+	8,  // 16: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
+	12, // 17: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
+	17, // 18: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
+	19, // 19: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
+	22, // 20: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
+	24, // 21: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
+	26, // 22: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
+	28, // 23: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
+	30, // 24: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
+	14, // 25: slimcp.v1.ReplicaService.ConfirmRepair:input_type -> slimcp.v1.ConfirmRepairRequest
+	7,  // 26: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
+	32, // 27: slimcp.v1.ElectionService.MayStand:input_type -> slimcp.v1.MayStandRequest
+	9,  // 28: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
+	13, // 29: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
+	18, // 30: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
+	20, // 31: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
+	23, // 32: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
+	25, // 33: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
+	27, // 34: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
+	29, // 35: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
+	31, // 36: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
+	16, // 37: slimcp.v1.ReplicaService.ConfirmRepair:output_type -> slimcp.v1.ConfirmRepairResponse
+	40, // 38: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
+	33, // 39: slimcp.v1.ElectionService.MayStand:output_type -> slimcp.v1.MayStandResponse
+	28, // [28:40] is the sub-list for method output_type
+	16, // [16:28] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_replica_proto_init() }

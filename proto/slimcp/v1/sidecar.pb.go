@@ -262,6 +262,10 @@ type SidecarNote struct {
 	LinkProbeResult *LinkProbeResult `protobuf:"bytes,24,opt,name=link_probe_result,json=linkProbeResult,proto3" json:"link_probe_result,omitempty"`
 	// To the replica, with node_gone: the node's pod ends, so its id will not return (protocol D9).
 	Goodbye bool `protobuf:"varint,25,opt,name=goodbye,proto3" json:"goodbye,omitempty"`
+	// To the replica, with node_gone: the node has crashed or hung, and was not stopped cleanly (protocol D8).
+	NodeFailed bool `protobuf:"varint,33,opt,name=node_failed,json=nodeFailed,proto3" json:"node_failed,omitempty"`
+	// To the replica, in a registration: the node's last run has ended with a clean stop (protocol D8).
+	FollowsCleanStop bool `protobuf:"varint,34,opt,name=follows_clean_stop,json=followsCleanStop,proto3" json:"follows_clean_stop,omitempty"`
 	// To a replica whose terms allow it, when the counts have changed.
 	Traffic *TrafficReport `protobuf:"bytes,26,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	// To the sidecar, in the message around a command. Back to the replica, in
@@ -467,6 +471,20 @@ func (x *SidecarNote) GetLinkProbeResult() *LinkProbeResult {
 func (x *SidecarNote) GetGoodbye() bool {
 	if x != nil {
 		return x.Goodbye
+	}
+	return false
+}
+
+func (x *SidecarNote) GetNodeFailed() bool {
+	if x != nil {
+		return x.NodeFailed
+	}
+	return false
+}
+
+func (x *SidecarNote) GetFollowsCleanStop() bool {
+	if x != nil {
+		return x.FollowsCleanStop
 	}
 	return false
 }
@@ -1416,8 +1434,7 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
 	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\x12\x18\n" +
-	"\aoutline\x18\t \x03(\tR\aoutline\"\xed\n" +
-	"\n" +
+	"\aoutline\x18\t \x03(\tR\aoutline\"\xbc\v\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12%\n" +
@@ -1450,7 +1467,10 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\n" +
 	"link_probe\x18\x17 \x01(\v2\x14.slimcp.v1.LinkProbeR\tlinkProbe\x12F\n" +
 	"\x11link_probe_result\x18\x18 \x01(\v2\x1a.slimcp.v1.LinkProbeResultR\x0flinkProbeResult\x12\x18\n" +
-	"\agoodbye\x18\x19 \x01(\bR\agoodbye\x122\n" +
+	"\agoodbye\x18\x19 \x01(\bR\agoodbye\x12\x1f\n" +
+	"\vnode_failed\x18! \x01(\bR\n" +
+	"nodeFailed\x12,\n" +
+	"\x12follows_clean_stop\x18\" \x01(\bR\x10followsCleanStop\x122\n" +
 	"\atraffic\x18\x1a \x01(\v2\x18.slimcp.v1.TrafficReportR\atraffic\x12\x1b\n" +
 	"\tshort_ack\x18\x1b \x01(\bR\bshortAck\x12\x1d\n" +
 	"\n" +

@@ -898,6 +898,7 @@ type NodeRecord struct {
 	HeldUntilUnixNanos    int64                  `protobuf:"varint,37,opt,name=held_until_unix_nanos,json=heldUntilUnixNanos,proto3" json:"held_until_unix_nanos,omitempty"`          // Schema 9.
 	StartedUnixNanos      int64                  `protobuf:"varint,38,opt,name=started_unix_nanos,json=startedUnixNanos,proto3" json:"started_unix_nanos,omitempty"`                  // Schema 9.
 	AckedEarlier          uint64                 `protobuf:"varint,39,opt,name=acked_earlier,json=ackedEarlier,proto3" json:"acked_earlier,omitempty"`                                // Schema 11.
+	Crash                 *CrashRecord           `protobuf:"bytes,40,opt,name=crash,proto3" json:"crash,omitempty"`                                                                   // Schema 13.
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -1114,6 +1115,82 @@ func (x *NodeRecord) GetAckedEarlier() uint64 {
 	return 0
 }
 
+func (x *NodeRecord) GetCrash() *CrashRecord {
+	if x != nil {
+		return x.Crash
+	}
+	return nil
+}
+
+// CrashRecord has what the crashes and hangs of a node have cost (protocol D8).
+type CrashRecord struct {
+	state                 protoimpl.MessageState `protogen:"open.v1"`
+	LostServices          []string               `protobuf:"bytes,1,rep,name=lost_services,json=lostServices,proto3" json:"lost_services,omitempty"`
+	ServicesLostUnixNanos int64                  `protobuf:"varint,2,opt,name=services_lost_unix_nanos,json=servicesLostUnixNanos,proto3" json:"services_lost_unix_nanos,omitempty"`
+	ReturnedUnixNanos     int64                  `protobuf:"varint,3,opt,name=returned_unix_nanos,json=returnedUnixNanos,proto3" json:"returned_unix_nanos,omitempty"`
+	ReturnEpoch           uint64                 `protobuf:"varint,4,opt,name=return_epoch,json=returnEpoch,proto3" json:"return_epoch,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
+}
+
+func (x *CrashRecord) Reset() {
+	*x = CrashRecord{}
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CrashRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CrashRecord) ProtoMessage() {}
+
+func (x *CrashRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CrashRecord.ProtoReflect.Descriptor instead.
+func (*CrashRecord) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *CrashRecord) GetLostServices() []string {
+	if x != nil {
+		return x.LostServices
+	}
+	return nil
+}
+
+func (x *CrashRecord) GetServicesLostUnixNanos() int64 {
+	if x != nil {
+		return x.ServicesLostUnixNanos
+	}
+	return 0
+}
+
+func (x *CrashRecord) GetReturnedUnixNanos() int64 {
+	if x != nil {
+		return x.ReturnedUnixNanos
+	}
+	return 0
+}
+
+func (x *CrashRecord) GetReturnEpoch() uint64 {
+	if x != nil {
+		return x.ReturnEpoch
+	}
+	return 0
+}
+
 type SessionRecord struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
 	Session             *SessionName           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -1136,7 +1213,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1225,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1238,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SessionRecord) GetSession() *SessionName {
@@ -1272,13 +1349,14 @@ type LostSession struct {
 	Held          bool                   `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"`            // Schema 6.
 	Goodbye       bool                   `protobuf:"varint,7,opt,name=goodbye,proto3" json:"goodbye,omitempty"`      // Schema 8.
 	Credential    string                 `protobuf:"bytes,8,opt,name=credential,proto3" json:"credential,omitempty"` // Schema 12.
+	Failed        bool                   `protobuf:"varint,9,opt,name=failed,proto3" json:"failed,omitempty"`        // Schema 13.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LostSession) Reset() {
 	*x = LostSession{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1290,7 +1368,7 @@ func (x *LostSession) String() string {
 func (*LostSession) ProtoMessage() {}
 
 func (x *LostSession) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1303,7 +1381,7 @@ func (x *LostSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostSession.ProtoReflect.Descriptor instead.
 func (*LostSession) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LostSession) GetSession() *SessionName {
@@ -1362,6 +1440,13 @@ func (x *LostSession) GetCredential() string {
 	return ""
 }
 
+func (x *LostSession) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
 // EvictionRecord bars a node or a group from registering. Schema 6.
 type EvictionRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1375,7 +1460,7 @@ type EvictionRecord struct {
 
 func (x *EvictionRecord) Reset() {
 	*x = EvictionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1387,7 +1472,7 @@ func (x *EvictionRecord) String() string {
 func (*EvictionRecord) ProtoMessage() {}
 
 func (x *EvictionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1400,7 +1485,7 @@ func (x *EvictionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictionRecord.ProtoReflect.Descriptor instead.
 func (*EvictionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EvictionRecord) GetGroup() string {
@@ -1442,7 +1527,7 @@ type EvictionCountRecord struct {
 
 func (x *EvictionCountRecord) Reset() {
 	*x = EvictionCountRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1539,7 @@ func (x *EvictionCountRecord) String() string {
 func (*EvictionCountRecord) ProtoMessage() {}
 
 func (x *EvictionCountRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1552,7 @@ func (x *EvictionCountRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvictionCountRecord.ProtoReflect.Descriptor instead.
 func (*EvictionCountRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *EvictionCountRecord) GetGroup() string {
@@ -1497,7 +1582,7 @@ type FailureRecord struct {
 
 func (x *FailureRecord) Reset() {
 	*x = FailureRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1509,7 +1594,7 @@ func (x *FailureRecord) String() string {
 func (*FailureRecord) ProtoMessage() {}
 
 func (x *FailureRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1522,7 +1607,7 @@ func (x *FailureRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureRecord.ProtoReflect.Descriptor instead.
 func (*FailureRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FailureRecord) GetLinkId() string {
@@ -1604,7 +1689,7 @@ type LinkRecord struct {
 
 func (x *LinkRecord) Reset() {
 	*x = LinkRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1616,7 +1701,7 @@ func (x *LinkRecord) String() string {
 func (*LinkRecord) ProtoMessage() {}
 
 func (x *LinkRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1629,7 +1714,7 @@ func (x *LinkRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRecord.ProtoReflect.Descriptor instead.
 func (*LinkRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LinkRecord) GetLinkId() string {
@@ -1900,7 +1985,7 @@ type NameRecord struct {
 
 func (x *NameRecord) Reset() {
 	*x = NameRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +1997,7 @@ func (x *NameRecord) String() string {
 func (*NameRecord) ProtoMessage() {}
 
 func (x *NameRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +2010,7 @@ func (x *NameRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameRecord.ProtoReflect.Descriptor instead.
 func (*NameRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NameRecord) GetName() *Name {
@@ -1987,7 +2072,7 @@ type AnnouncerRecord struct {
 
 func (x *AnnouncerRecord) Reset() {
 	*x = AnnouncerRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1999,7 +2084,7 @@ func (x *AnnouncerRecord) String() string {
 func (*AnnouncerRecord) ProtoMessage() {}
 
 func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2012,7 +2097,7 @@ func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnouncerRecord.ProtoReflect.Descriptor instead.
 func (*AnnouncerRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AnnouncerRecord) GetNodeId() string {
@@ -2094,7 +2179,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2106,7 +2191,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2119,7 +2204,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TombstoneRecord) GetName() *Name {
@@ -2188,7 +2273,7 @@ type EndedSessionRecord struct {
 
 func (x *EndedSessionRecord) Reset() {
 	*x = EndedSessionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2200,7 +2285,7 @@ func (x *EndedSessionRecord) String() string {
 func (*EndedSessionRecord) ProtoMessage() {}
 
 func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2213,7 +2298,7 @@ func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedSessionRecord.ProtoReflect.Descriptor instead.
 func (*EndedSessionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EndedSessionRecord) GetSession() *SessionName {
@@ -2241,7 +2326,7 @@ type SegmentRecord struct {
 
 func (x *SegmentRecord) Reset() {
 	*x = SegmentRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2253,7 +2338,7 @@ func (x *SegmentRecord) String() string {
 func (*SegmentRecord) ProtoMessage() {}
 
 func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2266,7 +2351,7 @@ func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRecord.ProtoReflect.Descriptor instead.
 func (*SegmentRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SegmentRecord) GetName() string {
@@ -2293,7 +2378,7 @@ type EdgeRecord struct {
 
 func (x *EdgeRecord) Reset() {
 	*x = EdgeRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2305,7 +2390,7 @@ func (x *EdgeRecord) String() string {
 func (*EdgeRecord) ProtoMessage() {}
 
 func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2318,7 +2403,7 @@ func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeRecord.ProtoReflect.Descriptor instead.
 func (*EdgeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EdgeRecord) GetGroupA() string {
@@ -2346,7 +2431,7 @@ type SecretRecord struct {
 
 func (x *SecretRecord) Reset() {
 	*x = SecretRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2358,7 +2443,7 @@ func (x *SecretRecord) String() string {
 func (*SecretRecord) ProtoMessage() {}
 
 func (x *SecretRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2371,7 +2456,7 @@ func (x *SecretRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretRecord.ProtoReflect.Descriptor instead.
 func (*SecretRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SecretRecord) GetSecret() *GroupSecret {
@@ -2400,7 +2485,7 @@ type TokenRecord struct {
 
 func (x *TokenRecord) Reset() {
 	*x = TokenRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2497,7 @@ func (x *TokenRecord) String() string {
 func (*TokenRecord) ProtoMessage() {}
 
 func (x *TokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2510,7 @@ func (x *TokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRecord.ProtoReflect.Descriptor instead.
 func (*TokenRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TokenRecord) GetHash() []byte {
@@ -2473,7 +2558,7 @@ type ReplicaRecord struct {
 
 func (x *ReplicaRecord) Reset() {
 	*x = ReplicaRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2485,7 +2570,7 @@ func (x *ReplicaRecord) String() string {
 func (*ReplicaRecord) ProtoMessage() {}
 
 func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2498,7 +2583,7 @@ func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaRecord.ProtoReflect.Descriptor instead.
 func (*ReplicaRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReplicaRecord) GetReplicaId() string {
@@ -2624,7 +2709,7 @@ type RequestRecord struct {
 
 func (x *RequestRecord) Reset() {
 	*x = RequestRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2721,7 @@ func (x *RequestRecord) String() string {
 func (*RequestRecord) ProtoMessage() {}
 
 func (x *RequestRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2734,7 @@ func (x *RequestRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestRecord.ProtoReflect.Descriptor instead.
 func (*RequestRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RequestRecord) GetRequestId() string {
@@ -2783,7 +2868,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
 	"\x13UnlinkedGroupRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
-	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xa6\b\n" +
+	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xd4\b\n" +
 	"\n" +
 	"NodeRecord\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
@@ -2815,7 +2900,13 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"asideIndex\x121\n" +
 	"\x15held_until_unix_nanos\x18% \x01(\x03R\x12heldUntilUnixNanos\x12,\n" +
 	"\x12started_unix_nanos\x18& \x01(\x03R\x10startedUnixNanos\x12#\n" +
-	"\racked_earlier\x18' \x01(\x04R\fackedEarlier\"\xdd\x03\n" +
+	"\racked_earlier\x18' \x01(\x04R\fackedEarlier\x12,\n" +
+	"\x05crash\x18( \x01(\v2\x16.slimcp.v1.CrashRecordR\x05crash\"\xbe\x01\n" +
+	"\vCrashRecord\x12#\n" +
+	"\rlost_services\x18\x01 \x03(\tR\flostServices\x127\n" +
+	"\x18services_lost_unix_nanos\x18\x02 \x01(\x03R\x15servicesLostUnixNanos\x12.\n" +
+	"\x13returned_unix_nanos\x18\x03 \x01(\x03R\x11returnedUnixNanos\x12!\n" +
+	"\freturn_epoch\x18\x04 \x01(\x04R\vreturnEpoch\"\xdd\x03\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -2832,7 +2923,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\blink_key\x18\x15 \x01(\bR\alinkKey\x12\x1c\n" +
 	"\tduplicate\x18\x16 \x01(\bR\tduplicate\x12\x1b\n" +
 	"\thalf_open\x18\x17 \x01(\bR\bhalfOpen\x12\x18\n" +
-	"\ademoted\x18\x18 \x01(\bR\ademoted\"\x8e\x02\n" +
+	"\ademoted\x18\x18 \x01(\bR\ademoted\"\xa6\x02\n" +
 	"\vLostSession\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\x12&\n" +
@@ -2843,7 +2934,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\agoodbye\x18\a \x01(\bR\agoodbye\x12\x1e\n" +
 	"\n" +
 	"credential\x18\b \x01(\tR\n" +
-	"credential\"|\n" +
+	"credential\x12\x16\n" +
+	"\x06failed\x18\t \x01(\bR\x06failed\"|\n" +
 	"\x0eEvictionRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12!\n" +
@@ -2999,7 +3091,7 @@ func file_proto_slimcp_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_snapshot_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotHeader)(nil),      // 0: slimcp.v1.SnapshotHeader
 	(*SnapshotRecord)(nil),      // 1: slimcp.v1.SnapshotRecord
@@ -3010,89 +3102,91 @@ var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*MembershipKey)(nil),       // 6: slimcp.v1.MembershipKey
 	(*UnlinkedGroupRecord)(nil), // 7: slimcp.v1.UnlinkedGroupRecord
 	(*NodeRecord)(nil),          // 8: slimcp.v1.NodeRecord
-	(*SessionRecord)(nil),       // 9: slimcp.v1.SessionRecord
-	(*LostSession)(nil),         // 10: slimcp.v1.LostSession
-	(*EvictionRecord)(nil),      // 11: slimcp.v1.EvictionRecord
-	(*EvictionCountRecord)(nil), // 12: slimcp.v1.EvictionCountRecord
-	(*FailureRecord)(nil),       // 13: slimcp.v1.FailureRecord
-	(*LinkRecord)(nil),          // 14: slimcp.v1.LinkRecord
-	(*NameRecord)(nil),          // 15: slimcp.v1.NameRecord
-	(*AnnouncerRecord)(nil),     // 16: slimcp.v1.AnnouncerRecord
-	(*TombstoneRecord)(nil),     // 17: slimcp.v1.TombstoneRecord
-	(*EndedSessionRecord)(nil),  // 18: slimcp.v1.EndedSessionRecord
-	(*SegmentRecord)(nil),       // 19: slimcp.v1.SegmentRecord
-	(*EdgeRecord)(nil),          // 20: slimcp.v1.EdgeRecord
-	(*SecretRecord)(nil),        // 21: slimcp.v1.SecretRecord
-	(*TokenRecord)(nil),         // 22: slimcp.v1.TokenRecord
-	(*ReplicaRecord)(nil),       // 23: slimcp.v1.ReplicaRecord
-	(*RequestRecord)(nil),       // 24: slimcp.v1.RequestRecord
-	(*FleetConfig)(nil),         // 25: slimcp.v1.FleetConfig
-	(*ChangeRecord)(nil),        // 26: slimcp.v1.ChangeRecord
-	(*RenderedSegments)(nil),    // 27: slimcp.v1.RenderedSegments
-	(*Lockout)(nil),             // 28: slimcp.v1.Lockout
-	(*Invitation)(nil),          // 29: slimcp.v1.Invitation
-	(*NameLimit)(nil),           // 30: slimcp.v1.NameLimit
-	(*ConnectionDetail)(nil),    // 31: slimcp.v1.ConnectionDetail
-	(*SiblingFaults)(nil),       // 32: slimcp.v1.SiblingFaults
-	(*RouteWait)(nil),           // 33: slimcp.v1.RouteWait
-	(AsideState)(0),             // 34: slimcp.v1.AsideState
-	(*SessionName)(nil),         // 35: slimcp.v1.SessionName
-	(LossReason)(0),             // 36: slimcp.v1.LossReason
-	(*Name)(nil),                // 37: slimcp.v1.Name
-	(AuthMethod)(0),             // 38: slimcp.v1.AuthMethod
-	(*FailedDial)(nil),          // 39: slimcp.v1.FailedDial
-	(*GroupSecret)(nil),         // 40: slimcp.v1.GroupSecret
+	(*CrashRecord)(nil),         // 9: slimcp.v1.CrashRecord
+	(*SessionRecord)(nil),       // 10: slimcp.v1.SessionRecord
+	(*LostSession)(nil),         // 11: slimcp.v1.LostSession
+	(*EvictionRecord)(nil),      // 12: slimcp.v1.EvictionRecord
+	(*EvictionCountRecord)(nil), // 13: slimcp.v1.EvictionCountRecord
+	(*FailureRecord)(nil),       // 14: slimcp.v1.FailureRecord
+	(*LinkRecord)(nil),          // 15: slimcp.v1.LinkRecord
+	(*NameRecord)(nil),          // 16: slimcp.v1.NameRecord
+	(*AnnouncerRecord)(nil),     // 17: slimcp.v1.AnnouncerRecord
+	(*TombstoneRecord)(nil),     // 18: slimcp.v1.TombstoneRecord
+	(*EndedSessionRecord)(nil),  // 19: slimcp.v1.EndedSessionRecord
+	(*SegmentRecord)(nil),       // 20: slimcp.v1.SegmentRecord
+	(*EdgeRecord)(nil),          // 21: slimcp.v1.EdgeRecord
+	(*SecretRecord)(nil),        // 22: slimcp.v1.SecretRecord
+	(*TokenRecord)(nil),         // 23: slimcp.v1.TokenRecord
+	(*ReplicaRecord)(nil),       // 24: slimcp.v1.ReplicaRecord
+	(*RequestRecord)(nil),       // 25: slimcp.v1.RequestRecord
+	(*FleetConfig)(nil),         // 26: slimcp.v1.FleetConfig
+	(*ChangeRecord)(nil),        // 27: slimcp.v1.ChangeRecord
+	(*RenderedSegments)(nil),    // 28: slimcp.v1.RenderedSegments
+	(*Lockout)(nil),             // 29: slimcp.v1.Lockout
+	(*Invitation)(nil),          // 30: slimcp.v1.Invitation
+	(*NameLimit)(nil),           // 31: slimcp.v1.NameLimit
+	(*ConnectionDetail)(nil),    // 32: slimcp.v1.ConnectionDetail
+	(*SiblingFaults)(nil),       // 33: slimcp.v1.SiblingFaults
+	(*RouteWait)(nil),           // 34: slimcp.v1.RouteWait
+	(AsideState)(0),             // 35: slimcp.v1.AsideState
+	(*SessionName)(nil),         // 36: slimcp.v1.SessionName
+	(LossReason)(0),             // 37: slimcp.v1.LossReason
+	(*Name)(nil),                // 38: slimcp.v1.Name
+	(AuthMethod)(0),             // 39: slimcp.v1.AuthMethod
+	(*FailedDial)(nil),          // 40: slimcp.v1.FailedDial
+	(*GroupSecret)(nil),         // 41: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
-	25, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
+	26, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
 	8,  // 2: slimcp.v1.SnapshotRecord.node:type_name -> slimcp.v1.NodeRecord
-	14, // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
-	15, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
-	17, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
-	18, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
-	19, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
-	21, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
-	22, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
-	23, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
-	24, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
+	15, // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
+	16, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
+	18, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
+	19, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
+	20, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
+	22, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
+	23, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
+	24, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
+	25, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
 	7,  // 12: slimcp.v1.SnapshotRecord.unlinked_group:type_name -> slimcp.v1.UnlinkedGroupRecord
-	26, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
-	11, // 14: slimcp.v1.SnapshotRecord.eviction:type_name -> slimcp.v1.EvictionRecord
-	12, // 15: slimcp.v1.SnapshotRecord.eviction_count:type_name -> slimcp.v1.EvictionCountRecord
-	27, // 16: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	27, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
+	12, // 14: slimcp.v1.SnapshotRecord.eviction:type_name -> slimcp.v1.EvictionRecord
+	13, // 15: slimcp.v1.SnapshotRecord.eviction_count:type_name -> slimcp.v1.EvictionCountRecord
+	28, // 16: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
 	6,  // 17: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
-	28, // 18: slimcp.v1.StateRecord.lockouts:type_name -> slimcp.v1.Lockout
-	29, // 19: slimcp.v1.StateRecord.invitations:type_name -> slimcp.v1.Invitation
-	30, // 20: slimcp.v1.StateRecord.name_limit:type_name -> slimcp.v1.NameLimit
+	29, // 18: slimcp.v1.StateRecord.lockouts:type_name -> slimcp.v1.Lockout
+	30, // 19: slimcp.v1.StateRecord.invitations:type_name -> slimcp.v1.Invitation
+	31, // 20: slimcp.v1.StateRecord.name_limit:type_name -> slimcp.v1.NameLimit
 	5,  // 21: slimcp.v1.StateRecord.lineage:type_name -> slimcp.v1.Leadership
 	4,  // 22: slimcp.v1.StateRecord.past_secrets:type_name -> slimcp.v1.PastSecret
-	9,  // 23: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
-	10, // 24: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
-	31, // 25: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	13, // 26: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
-	32, // 27: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
-	33, // 28: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
-	34, // 29: slimcp.v1.NodeRecord.aside_state:type_name -> slimcp.v1.AsideState
-	35, // 30: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
-	31, // 31: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	35, // 32: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
-	36, // 33: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
-	37, // 34: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
-	38, // 35: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	39, // 36: slimcp.v1.LinkRecord.failed_dial:type_name -> slimcp.v1.FailedDial
-	37, // 37: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	16, // 38: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	37, // 39: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	35, // 40: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	20, // 41: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	40, // 42: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	35, // 43: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	44, // [44:44] is the sub-list for method output_type
-	44, // [44:44] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	10, // 23: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
+	11, // 24: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
+	32, // 25: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	14, // 26: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
+	33, // 27: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	34, // 28: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
+	35, // 29: slimcp.v1.NodeRecord.aside_state:type_name -> slimcp.v1.AsideState
+	9,  // 30: slimcp.v1.NodeRecord.crash:type_name -> slimcp.v1.CrashRecord
+	36, // 31: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
+	32, // 32: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	36, // 33: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
+	37, // 34: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
+	38, // 35: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
+	39, // 36: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
+	40, // 37: slimcp.v1.LinkRecord.failed_dial:type_name -> slimcp.v1.FailedDial
+	38, // 38: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	17, // 39: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	38, // 40: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	36, // 41: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	21, // 42: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	41, // 43: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	36, // 44: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	45, // [45:45] is the sub-list for method output_type
+	45, // [45:45] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }
@@ -3126,7 +3220,7 @@ func file_proto_slimcp_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_snapshot_proto_rawDesc), len(file_proto_slimcp_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -52,8 +52,9 @@ type Dials struct {
 	// tunnelOffWarning is logged once, since the node redials every few seconds.
 	tunnelOffWarning sync.Once
 
-	mu         sync.Mutex
-	dialByLink map[string]*linkDial // by link id
+	mu               sync.Mutex
+	dialByLink       map[string]*linkDial // by link id
+	failureByAddress map[string]Failure
 }
 
 // linkDial is the latest dial that was commanded for a link id.
@@ -81,6 +82,7 @@ type diagnosis struct {
 // New returns Dials that the caller must close.
 func New(options Options) *Dials {
 	d := &Dials{options: options, probePermits: make(chan struct{}, maxProbes), tunnelPermits: make(chan struct{}, maxLinks), dialByLink: map[string]*linkDial{}}
+	d.failureByAddress = map[string]Failure{}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	return d
 }
@@ -155,8 +157,10 @@ func (d *Dials) AnnotateAck(ack *controllerpb.ConfigurationCommandAck) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, status := range ack.GetConnectionsStatus() {
-		switch dialled := d.dialByLink[status.GetLinkId()]; {
+		dialled := d.dialByLink[status.GetLinkId()]
+		switch {
 		case dialled == nil:
+			continue
 		case dialled.tunnelRefused && push.TestFailed(status):
 			status.ErrorMsg = tunnelOff.AppendTo(status.GetErrorMsg())
 		case !dialled.inDeltaCommand:
@@ -168,6 +172,7 @@ func (d *Dials) AnnotateAck(ack *controllerpb.ConfigurationCommandAck) {
 		case dialled.diagnosis.lastResult != nil:
 			status.ErrorMsg = dialled.diagnosis.lastResult.explainFailure(dialled.timeout).AppendTo(status.GetErrorMsg())
 		}
+		d.recordOutcome(dialled.endpoint.Host, status)
 	}
 }
 

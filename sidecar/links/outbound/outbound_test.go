@@ -173,6 +173,28 @@ func TestAnswersToFailedDialsGetTheStep(t *testing.T) {
 	}
 }
 
+func TestFailedDialIsReportedUntilItSucceedsOrIsOld(t *testing.T) {
+	d := newDials(t, false, "", "")
+	fail := func() {
+		t.Helper()
+		d.dialled(dialOf("https://"+hub, false), unreachable)
+		d.dialled(dialOf("https://"+hub, false), unreachable)
+		if got := d.Failures(); len(got) != 1 || got[0].Address != hub || !strings.Contains(got[0].Message, "lookup") {
+			t.Fatalf("the failures are %v", got)
+		}
+	}
+	fail()
+	d.AnnotateAck(&controllerpb.ConfigurationCommandAck{ConnectionsStatus: []*controllerpb.ConnectionAck{{LinkId: "link", Success: true}}})
+	if got := d.Failures(); len(got) > 0 {
+		t.Errorf("after a success the failures are %v", got)
+	}
+	fail()
+	d.failureByAddress[hub] = Failure{Address: hub, at: time.Now().Add(-failureIsRecentFor - time.Second)}
+	if got := d.Failures(); len(got) > 0 {
+		t.Errorf("later the failures are %v", got)
+	}
+}
+
 func TestProbeThatOutlastsTheNodesTimeoutShowsASlowPath(t *testing.T) {
 	slow := probeResult{took: 5 * time.Second}
 	if first, later := slow.explainFailure(2*time.Second), slow.explainFailure(8*time.Second); first.Kind != dialfailure.Slow || later.Kind != dialfailure.OnlyNodeFails {

@@ -43,14 +43,15 @@ labels: {{ include "slim-site.selector" $root | fromJson | merge $labels | toJso
 {{- end }}
 
 {{/*
-The targetPort of the Service by which nodes find their peers. For a hub it is the port's name. A paired hub's pod
-that listens only on loopback declares no such port, so other nodes skip it: they would dial it for ever, and find
-no other peer. Upstream's chart names the port otherwise, so the target is the number while one of its pods is left.
+The targetPort of the Service by which nodes find their peers. For a hub that pairedHub would close, it is the
+port's name. A closed pod declares no such port, so other nodes skip it: they would dial it for ever, and find no
+other peer. Upstream's chart names the port otherwise, so the target is the number while one of its pods is left.
 */}}
 {{- define "slim-site.targetPort" -}}
 {{- $port := include "slim-site.port" .Values.node.listen }}
-{{- $target := ternary $port "applications" (empty .Values.links.externalEndpoint) }}
-{{- if .Values.links.externalEndpoint }}
+{{- $target := $port }}
+{{- if and .Values.links.externalEndpoint (include "slim-site.hasPolicy" .) (not (.Values.networkPolicy).applications) }}
+{{- $target = "applications" }}
 {{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
 {{- if eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" .) $.Release.Name }}
 {{- range .spec.containers }}
@@ -64,19 +65,25 @@ no other peer. Upstream's chart names the port otherwise, so the target is the n
 {{ $target }}
 {{- end }}
 
-{{/* The tolerations, as JSON. The only pod of a site must not wait five minutes for a machine that has failed. */}}
+{{/*
+The tolerations, as JSON. The only pod of a site must not wait five minutes for a machine that has failed, or for ever.
+Kubernetes takes the first toleration that matches a taint, so these come before the user's broader ones.
+*/}}
 {{- define "slim-site.tolerations" -}}
-{{- $all := .Values.tolerations | default list }}
+{{- $given := .Values.tolerations | default list }}
+{{- $short := list }}
 {{- if and (not .Values.links.externalEndpoint) (eq (include "slim-site.replicas" .) "1") }}
 {{- $keys := list }}
-{{- range $all }}{{ $keys = append $keys (.key | default "") }}{{ end }}
+{{- range $given }}
+{{- if eq (.effect | default "NoExecute") "NoExecute" }}{{ $keys = append $keys .key }}{{ end }}
+{{- end }}
 {{- range list "node.kubernetes.io/unreachable" "node.kubernetes.io/not-ready" }}
-{{- if not (or (has . $keys) (has "" $keys)) }}
-{{- $all = append $all (dict "key" . "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 10) }}
+{{- if not (has . $keys) }}
+{{- $short = append $short (dict "key" . "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 10) }}
 {{- end }}
 {{- end }}
 {{- end -}}
-{{ toJson $all }}
+{{ toJson (concat $short $given | default list) }}
 {{- end }}
 
 {{/*

@@ -91,7 +91,7 @@ func TestConfigureKeepsWhatTheSiteHasReplaced(t *testing.T) {
 }
 
 func TestExpectedGroupNeedsALink(t *testing.T) {
-	e := formInviting(t, secretsFile(""))
+	e := formInviting(t, "{links: [{group: berlin, neighbors: [rome]}], registration_auth: {type: shared_secret}}")
 	for _, group := range []string{"berlin", "paris"} {
 		line, _ := e.invite(group)
 		dir := t.TempDir()

@@ -154,7 +154,7 @@ func (n *nemesis) round(connection *grpc.ClientConn, claims *claims, calls []cal
 	}
 	asking.Wait()
 	settled := status.GetConverged() || status.GetBusy()
-	strictPasses := settled && !status.GetSummary().GetMessagesAtRisk()
+	strictPasses := settled && (!status.GetSummary().GetMessagesAtRisk() || !found.HasPresentRisk())
 	for i, c := range failed {
 		switch {
 		case objections[i] != "":

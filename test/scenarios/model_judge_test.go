@@ -322,7 +322,8 @@ func (m *model) sessions() (all []session) {
 // first. Lost sessions come first, which saves most of the time while a fault lasts.
 func (m *model) unexplained(causes []slimcppb.Reason, all bool) (failures []string) {
 	status := m.status()
-	found, pages := findings.Of(status), status.GetSummary().GetMessagesAtRisk()
+	found := findings.Of(status)
+	pages := status.GetSummary().GetMessagesAtRisk() && found.HasPresentRisk()
 	m.siblings.sample(m.w.View(), m.members)
 	for _, s := range slices.SortedStableFunc(slices.Values(m.sessions()), func(a, b session) int { return strings.Compare(b.lost, a.lost) }) {
 		answer := m.explain(s)

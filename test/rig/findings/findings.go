@@ -75,6 +75,15 @@ func (l List) Away(id string) bool {
 	return l.With(slimcppb.Reason_REASON_NODE_DISCONNECTED, slimcppb.Reason_REASON_NODE_GONE).About(id).Any()
 }
 
+// HasPresentRisk reports whether messages are at risk for another cause than a service that a node is back
+// without. Such a loss lasts for minutes after each crash, and must not pass for the alarm of a later fault.
+func (l List) HasPresentRisk() bool {
+	isAway := func(node *slimcppb.Subject) bool { return l.Away(node.GetName()) }
+	return slices.ContainsFunc(l.WithImpact(), func(f *slimcppb.Finding) bool {
+		return f.GetReason() != slimcppb.Reason_REASON_SERVICE_LOST || slices.ContainsFunc(f.GetRelated(), isAway)
+	})
+}
+
 func (l List) String() string {
 	var text strings.Builder
 	for _, f := range l {

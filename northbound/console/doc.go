@@ -7,4 +7,8 @@
 // without a pause.
 //
 // The API serves the page alone, and may change with every version.
+//
+// The console shows one replica's own copy of the state. It calls the fleet's state unknown if that
+// replica has no leader, is not up to date, or is silent for 4 s. A hub's role on the map follows from the
+// routes, so it is also right in an idle fleet.
 package console

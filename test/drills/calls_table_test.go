@@ -12,7 +12,7 @@ import (
 // callTable has the figures of the cells that BenchmarkCalls has measured.
 type callTable map[callCell]callFigure
 
-// print writes the table of docs/internals/measurements.md. With older binaries, the last column compares the default files.
+// print writes the table of docs/measurements.md. With older binaries, the last column compares the default files.
 func (t callTable) print(setups []callSetup) {
 	compares := slices.Contains(setups, olderFiles)
 	head := []string{"Each line", "A call"}

@@ -166,7 +166,7 @@ func TestReadinessNamesTheReason(t *testing.T) {
 func wantDocumented(t *testing.T, replicas []*process.Replica) {
 	t.Helper()
 	page := must.Value(os.ReadFile("../../docs/metrics.md"))
-	page = append(page, must.Value(os.ReadFile("../../docs/internals/raft-metrics.md"))...)
+	page = append(page, must.Value(os.ReadFile("../../docs/raft-metrics.md"))...)
 	var text strings.Builder
 	for _, r := range replicas {
 		s, _ := scrape.Get(t, r.Admin)

@@ -2,7 +2,7 @@
 
 package interop_test
 
-// experiments has a row for each experiment of docs/internals/protocol.md but E18, which is about time, and for
+// experiments has a row for each experiment of docs/internals/nodes.md but E18, which is about time, and for
 // what else the rules assume of commands. simulator_steps_test.go explains the steps.
 var experiments = []experiment{
 	{

@@ -12,7 +12,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
-// These describe a real node. The first two are fitted to its CPU time for a move, which docs/internals/measurements.md gives.
+// These describe a real node. The first two are fitted to its CPU time for a move, which docs/measurements.md gives.
 const (
 	// A node copies its table for each route that it sets or deletes. So that takes routeTime, and copyTime for
 	// each name in the table.

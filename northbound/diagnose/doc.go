@@ -44,4 +44,9 @@
 //
 // The warnings about suspicious endpoints resolve no host names. Every reader sees the warning that a
 // restart would fail, so that warning quotes nothing from the configuration file.
+//
+// A dead end, an instance without a path back to its caller, is reported also if first messages only pass
+// that instance, since it takes them if it runs in its node's process (protocol N10). The state keeps only
+// some faulty routes between siblings, so a trace assumes the worst for any further or newer name
+// (protocol N12).
 package diagnose

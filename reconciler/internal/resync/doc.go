@@ -7,4 +7,7 @@
 //
 // Each driver has a Schedule, which merges the requests for its node. The Limiter bounds the reads that
 // are under way in the whole fleet, and with them the full states, which are as large.
+//
+// One slow site holds up no other for longer than slowAfter. Two slow sites can hold up other large
+// requests, full syncs too, if each takes more than half a budget (protocol C15).
 package resync

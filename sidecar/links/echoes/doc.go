@@ -14,4 +14,8 @@
 //
 //	header.go  says what a channel's message shows
 //	filter.go  remembers on which side of the link each member is, and decides
+//
+// The filter goes by the TTL, since neither the link that has brought a message nor the route to its
+// sender shows where the sender lives. A standby hub gets late messages from every site, and the tree of
+// a ring can turn.
 package echoes

@@ -12,4 +12,7 @@
 //	80 ms  The hub's sidecar has seen the request, and keeps the route. No node has been without it.
 //
 // If the request comes after the hub's deletion, it waits for the new routes, as that of any new client does.
+//
+// A fixed delay would not do. It would send new sessions to an instance that has ended, and would be too
+// short for a busy hub.
 package linger

@@ -26,7 +26,7 @@ const pipeTimeout = time.Minute
 // most likely a mistake.
 const foundPipeTimeout = 2 * time.Second
 
-// Kind is a type of file, with its size limits. docs/limits.md lists the limits.
+// Kind is a type of file, with its size limits. docs/bounds.md lists the limits.
 type Kind struct {
 	name        string
 	maxBytes    int64

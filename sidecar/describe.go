@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/sidecar/links/outbound"
@@ -41,7 +42,9 @@ func NewFinding(reason slimcppb.Reason, impact slimcppb.Impact, cause, remedy st
 	return &slimcppb.Finding{Reason: reason, Impact: impact, Cause: note.OneLine(cause), Remedy: remedy}
 }
 
-func attachFailureFinding(err error) *slimcppb.Finding {
+// attachFailureFinding explains why no replica serves the node. Settings that have worked before are not
+// blamed, since a load balancer without replicas fails a handshake as a wrong port does.
+func attachFailureFinding(err error, hasWorked bool) *slimcppb.Finding {
 	refused := func(impact slimcppb.Impact, remedy string) *slimcppb.Finding {
 		return NewFinding(slimcppb.Reason_REASON_NODE_REFUSED, impact, err.Error(), remedy)
 	}
@@ -53,12 +56,15 @@ func attachFailureFinding(err error) *slimcppb.Finding {
 	case errors.Is(err, errRefused):
 		return refused(unknown, "check the site's secret and its clock; the cluster's operator sees the exact cause")
 	}
-	return NewFinding(slimcppb.Reason_REASON_NODE_DISCONNECTED, unknown, "the sidecar reaches no replica: "+err.Error(), cmp.Or(hintFor(err),
-		"check the network, the firewall and controller.endpoint; do not restart the site, since its links may still work"))
+	remedy := "check that the replicas run, and the network; do not restart the site, since its links may still work"
+	if !hasWorked || dial.ReadCallFailure(err).UnknownAuthority {
+		remedy = cmp.Or(hintFor(err), "check that the replicas run, the firewall, and controller.endpoint")
+	}
+	return NewFinding(slimcppb.Reason_REASON_NODE_DISCONNECTED, unknown, "the sidecar reaches no replica: "+err.Error(), remedy)
 }
 
 func nodeFailureFinding(cause error) *slimcppb.Finding {
-	return NewFinding(slimcppb.Reason_REASON_NODE_DISCONNECTED, loss, "the node has crashed or hung: "+cause.Error(),
+	return NewFinding(slimcppb.Reason_REASON_NODE_DISCONNECTED, loss, "the node has crashed or hung, or was stopped without a step-aside: "+cause.Error(),
 		"read the node's log, and check that its applications have connected again")
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -60,7 +61,7 @@ func (s *siteCheck) run(command *cobra.Command) error {
 	if !command.Flags().Changed("dir") {
 		dir, err := process.DirOf(ctx, cmp.Or(s.file, installedSidecarFile))
 		if err != nil && s.file != "" {
-			return err
+			return fmt.Errorf("%w (--dir asks a running sidecar without its file)", err)
 		}
 		s.dir, s.file = cmp.Or(dir, s.dir), cmp.Or(s.file, installedSidecarFile)
 	}
@@ -94,9 +95,12 @@ func (s *siteCheck) adviceWithoutAnswer(ctx context.Context, err error) string {
 	case errors.Is(err, process.ErrHung):
 		return "restart the sidecar"
 	}
+	if _, err := os.Stat(filepath.Join(s.dir, site.SidecarDir)); err == nil {
+		return "did you mean " + filepath.Join(s.dir, site.SidecarDir) + "?"
+	}
 	if text, err := input.ReadFound(ctx, s.file, input.Settings); err == nil {
 		if failures, _ := process.Check(ctx, text); len(failures) > 0 {
-			return fmt.Sprintf("it cannot start with %s: %v", s.file, failures[0])
+			return fmt.Sprintf("it cannot start with %s: %v; --dir asks one that still runs", s.file, failures[0])
 		}
 	}
 	return `start it, or restart one from before 0.11.0; "journalctl -u slim-cp-sidecar" has its log, and --config names the file of another`

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -55,8 +57,9 @@ func NewConfigureCommand(newContext func(*cobra.Command) (context.Context, conte
 }
 
 func (j *groupJoin) configure(ctx context.Context, unset []string) error {
+	const dirHint = `give the --dir that "group join" had, such as ` + site.ServiceDir
 	if _, err := os.Stat(j.Dir); err != nil {
-		return fmt.Errorf("--dir names no site's files, which the units have in %s: %w", site.ServiceDir, err)
+		return fmt.Errorf("%w (%s)", err, dirHint)
 	}
 	unlock, err := userfile.LockFolderOf(ctx, filepath.Join(j.Dir, site.DraftPrefix))
 	if err != nil {
@@ -66,7 +69,9 @@ func (j *groupJoin) configure(ctx context.Context, unset []string) error {
 	if err := j.keepFlagsExcept(ctx, unset); err != nil {
 		return err
 	}
-	if err := j.LoadMembership(ctx); err != nil {
+	if err := j.LoadMembership(ctx); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w (%s)", err, dirHint)
+	} else if err != nil {
 		return fmt.Errorf("read the site's files in %s: %w", j.Dir, err)
 	}
 	if slices.Contains(unset, "link-ca-file") {
@@ -94,7 +99,8 @@ func (j *groupJoin) keepFlagsExcept(ctx context.Context, unset []string) (err er
 	for i, name := range unset {
 		unset[i] = strings.TrimPrefix(name, "--")
 		if unset[i] != tunnelSetting && j.settings.Lookup(unset[i]) == nil || slices.Contains(flagsOfOneRun, unset[i]) {
-			return exit.UsageErrorf("--unset %.80q: accepted are tunnel, and the flags of a site's settings", name)
+			return exit.UsageErrorf("--unset %.80q: accepted are the flags of a site's settings; earlier runs have set: %s",
+				name, strings.Join(slices.Sorted(maps.Keys(j.earlier)), ", "))
 		}
 		delete(j.earlier, unset[i])
 	}

@@ -44,7 +44,13 @@ func (j *groupJoin) print(command *cobra.Command, outcome string) error {
 		heading, commands = j.chartCommands()
 		document["chart_commands"] = commands
 	}
-	return output.Print(command, text+j.serviceHint()+output.Indented(heading, commands), document, j.Group)
+	if !j.isReconfigured {
+		text += j.serviceHint()
+	}
+	if !j.isReconfigured || j.changed {
+		text += output.Indented(heading, commands)
+	}
+	return output.Print(command, text, document, j.Group)
 }
 
 // chartCommands returns the commands that install the site with the Helm chart slim-site, and their heading.

@@ -92,7 +92,7 @@ func (a *applier) lossesAfterRegistration(old *Node, session Session, followsCle
 		return lost, crash
 	}
 	crash.ReturnedAt, crash.ReturnEpoch = a.now(), session.Epoch
-	for _, service := range lost.Services {
+	for _, service := range old.LostWhileDown().Services {
 		crash.Lost = crash.Lost.with(service, lost.At)
 	}
 	return LostServices{}, crash

@@ -66,8 +66,9 @@ func (n *Node) AllLostServices(now time.Time) []string {
 
 // LostWhileDown returns the services that are missing because the node is down. It returns none while
 // the node is connected, since its applications may be about to return, nor after a run of returnPeriod.
+// Nor does a crash bring back those of an earlier clean stop.
 func (n *Node) LostWhileDown() LostServices {
-	if n.Connected() || n.State == NodePresent && !n.isInReturnPeriod(n.LastSession.At) {
+	if n.Connected() || n.State == NodePresent && (n.LastSession.Failed || !n.isInReturnPeriod(n.LastSession.At)) {
 		return LostServices{}
 	}
 	return n.Lost

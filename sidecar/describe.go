@@ -56,7 +56,7 @@ func attachFailureFinding(err error, hasWorked bool) *slimcppb.Finding {
 	case errors.Is(err, errRefused):
 		return refused(unknown, "check the site's secret and its clock; the cluster's operator sees the exact cause")
 	}
-	remedy := "check that the replicas run, and the network; do not restart the site, since its links may still work"
+	remedy := "check the network, and that most replicas run; do not restart the site, since its links may still work"
 	if !hasWorked || dial.ReadCallFailure(err).UnknownAuthority {
 		remedy = cmp.Or(hintFor(err), "check that the replicas run, the firewall, and controller.endpoint")
 	}
@@ -174,7 +174,7 @@ func linkFindings(failing []*slimcppb.SiteLink, isLinked, isAttached bool) (find
 	for _, link := range failing {
 		cause := fmt.Sprintf("the node cannot dial %s: %s", link.GetAddress(), link.GetError())
 		findings = append(findings, NewFinding(slimcppb.Reason_REASON_LINK_FAILED, impact, cause,
-			"if this site lets the node dial that address, tell the cluster's operator"))
+			"let the site's firewall pass that address; if it does, tell the cluster's operator"))
 	}
 	if isLinked || len(failing) > 0 {
 		return findings

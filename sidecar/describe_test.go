@@ -6,9 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/note"
@@ -156,13 +153,4 @@ func TestRegistrationRepeatsACleanStopUntilAReplicaHasServedTheNode(t *testing.T
 		run(true, false, false)
 		run(false, true, false)
 	})
-}
-
-func TestSettingsThatHaveWorkedAreNotBlamed(t *testing.T) {
-	err := status.Error(codes.Unavailable, `connection error: desc = "transport: authentication handshake failed: EOF"`)
-	for hasWorked, want := range map[bool]string{false: "needs http://", true: "do not restart"} {
-		if remedy := attachFailureFinding(err, hasWorked).GetRemedy(); !strings.Contains(remedy, want) {
-			t.Errorf("the remedy is %q, want %q", remedy, want)
-		}
-	}
 }

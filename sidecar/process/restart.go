@@ -31,6 +31,10 @@ func (s *Settings) checkFiles(ctx context.Context, site *slimcppb.SiteStatus) {
 	case err != nil:
 		warn(slimcppb.Reason_REASON_RESTART_WOULD_FAIL, "a restart would fail: "+err.Error(),
 			"correct the file, and let the sidecar's user read it and all that it names")
+	case site.GetReplica().GetAttached() && s.registeredSecret.Load() != auth.Fingerprint([]byte(next.configAtStart.Auth.Secret)):
+		// The sidecar registers again by itself as soon as it has a secret that the cluster knows.
+		warn(slimcppb.Reason_REASON_RESTART_WOULD_FAIL, "a restart may fail: the secret has changed, and the cluster has not taken the new one",
+			"put the old secret back, or have the cluster's operator add the new one")
 	case !bytes.Equal(next.configText, s.configText):
 		warn(slimcppb.Reason_REASON_FILE_NOT_IN_EFFECT, s.flags.ConfigPath+" has changed since the sidecar started", "restart the sidecar")
 	}

@@ -24,12 +24,13 @@ import (
 
 const (
 	statusSocket = "status.sock"
-	// statusTimeout leaves time for a hung node, and for a file that hangs.
-	statusTimeout  = 20 * time.Second
+	// statusTimeout leaves time for a hung node. A sidecar that hangs is named before its watchdog restarts it.
+	statusTimeout  = 15 * time.Second
 	maxStatusBytes = 4 << 20
 	// The line for systemd is renewed lineInterval after a change of the node or its replica. Each renewal
-	// costs a request to the node, so the wait then doubles, up to steadyLineInterval.
-	lineInterval, steadyLineInterval = 2 * time.Second, 30 * time.Second
+	// costs a request to the node, so the wait then doubles, up to the interval of a healthy or an unhealthy site.
+	lineInterval                               = 2 * time.Second
+	healthyLineInterval, unhealthyLineInterval = time.Minute, 10 * time.Second
 )
 
 // describe returns the site's status, with what only the process knows.
@@ -118,8 +119,12 @@ func reportToSystemd(ctx context.Context, s *sidecar.Sidecar, options Options) {
 		} else if time.Now().Before(due) {
 			return
 		}
-		due = time.Now().Add(min(time.Since(changedAt), steadyLineInterval))
-		if err := systemd.Notify(systemd.StatusMessage(describe(ctx, s, options).GetSummary())); err != nil {
+		site, longest := describe(ctx, s, options), unhealthyLineInterval
+		if site.GetHealthy() {
+			longest = healthyLineInterval
+		}
+		due = time.Now().Add(min(time.Since(changedAt), longest))
+		if err := systemd.Notify(systemd.StatusMessage(site.GetSummary())); err != nil {
 			options.Logger.Warn("cannot notify systemd", "error", err)
 		}
 	})

@@ -84,3 +84,25 @@ func TestStatusWarnsOfWhatARestartWouldMeet(t *testing.T) {
 	must.Succeed(t, os.Chmod(filepath.Join(dir, "state", "sidecar.key"), 0o604))
 	expect(slimcppb.Reason_REASON_RESTART_WOULD_FAIL, "every user can read")
 }
+
+func TestStatusWarnsOfASecretThatTheClusterHasNotTaken(t *testing.T) {
+	dir := t.TempDir()
+	secret := filepath.Join(dir, "secret")
+	must.Succeed(t, os.WriteFile(secret, []byte("the secret of a site, 32 bytes or more"), 0o600))
+	file := siteFile(t, dir, "auth: {type: shared_secret, secret: '${file:DIR/secret}'}\n")
+	settings := must.Value(Load(t.Context(), Flags{ConfigPath: file}, io.Discard))
+	expect := func(isAttached bool, warnings int) {
+		t.Helper()
+		site := &slimcppb.SiteStatus{Replica: &slimcppb.SiteReplica{Attached: isAttached}}
+		if settings.checkFiles(t.Context(), site); len(site.GetFindings()) != warnings {
+			t.Errorf("the findings are %v", site.GetFindings())
+		}
+	}
+	must.Value(settings.token(t.Context(), "berlin", "n"))
+	expect(true, 0)
+	must.Succeed(t, os.WriteFile(secret, []byte("the secret of another site, as long"), 0o600))
+	expect(true, 1)
+	expect(false, 0) // The next registration tries the file's secret.
+	must.Value(settings.token(t.Context(), "berlin", "n"))
+	expect(true, 0)
+}

@@ -15,8 +15,8 @@ import (
 
 const (
 	// pingsPerTimeout is how often the watchdog is answered within its timeout. With more than the usual
-	// two, a busy machine may delay a ping by nearly the whole timeout.
-	pingsPerTimeout = 8
+	// two, a busy machine may delay a ping by most of the timeout.
+	pingsPerTimeout = 5
 	// maxStatusBytes keeps a message within the 4096 bytes that systemd reads.
 	maxStatusBytes = 1024
 )

@@ -18,18 +18,22 @@ var (
 	sdk = flag.Bool("sdk", false, "run the example that needs the packages of sdk/requirements.txt")
 )
 
-const ownAgent = "Try your own agent"
+// These sections of the tutorial use the fleet of two_sites.py.
+const (
+	ownAgent = "Try your own agent"
+	killAHub = "Kill a hub"
+)
 
-// The README's own agent and the examples of the page for developers work on the fleet of two_sites.py.
+// The tutorial's own agent and the examples of the page for developers work on the fleet of two_sites.py.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	blocks := page.Section(t, "../README.md", ownAgent)[1:]
+	blocks := page.Section(t, "tutorial.md", ownAgent)[1:]
 	for _, heading := range []string{"Talk in a session", "Call a SlimRPC server", "Open a channel with MLS"} {
 		blocks = append(blocks, page.Section(t, "applications.md", heading)...)
 	}
 	// The reader copies the process id by hand.
 	blocks = append(blocks, page.Block{Language: "bash", Text: "hub_a=$(sed -n 's/^ *hub-a *process //p' fleet.log)\n"})
-	blocks = append(blocks, page.Section(t, "../README.md", "Kill a hub")...)
+	blocks = append(blocks, page.Section(t, "tutorial.md", killAHub)...)
 	pasteBesideTwoSites(t, filepath.Dir(filepath.Dir(python(3))), blocks)
 }
 
@@ -54,7 +58,7 @@ func TestSDKExample(t *testing.T) {
 	pasteBesideTwoSites(t, "venv", blocks)
 }
 
-// pasteBesideTwoSites starts the fleet as the README does, and pastes the blocks while it runs.
+// pasteBesideTwoSites starts the fleet as the tutorial does, and pastes the blocks while it runs.
 // Then Ctrl-C must leave neither a file nor a process.
 func pasteBesideTwoSites(t *testing.T, venv string, blocks []page.Block) {
 	t.Helper()
@@ -79,7 +83,7 @@ echo "files: $(ls -A "$TMPDIR")."
 echo processes: /proc/[0-9]*
 `
 	)
-	start := page.Section(t, "../README.md", ownAgent)[0].Text
+	start := page.Section(t, "tutorial.md", ownAgent)[0].Text
 	start = strings.Replace(strings.TrimSpace(start), "python3 -m venv venv", `ln -s "$VENV" venv`, 1)
 	// Without an index, pip succeeds only if the pages name the versions that are installed.
 	ahead := `export PIP_NO_INDEX=1 PYTHONDONTWRITEBYTECODE=1 VENV="` + must.Value(filepath.Abs(venv)) + `"`

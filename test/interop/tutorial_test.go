@@ -14,7 +14,10 @@ import (
 // The tutorial's commands run as printed, and print what it shows.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
-	blocks := page.Blocks(t, "tutorial.md")
+	// TestExamples runs the sections that need a second terminal.
+	blocks := slices.DeleteFunc(page.Blocks(t, "tutorial.md"), func(block page.Block) bool {
+		return block.Heading == ownAgent || block.Heading == killAHub
+	})
 	// The block that installs from PyPI needs the machine's network, so it runs ahead, and leaves
 	// a link in its place.
 	at := slices.IndexFunc(blocks, func(block page.Block) bool { return strings.Contains(block.Text, "pip install") })

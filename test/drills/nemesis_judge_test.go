@@ -195,7 +195,7 @@ func (n *nemesis) objection(ctx context.Context, operator slimcppb.ClusterServic
 // mayStayQuiet reports whether a failed call needs a node that has departed without paging anybody.
 // It may have departed before the upgrade was finalized, or be drained. Or it has started during a fault,
 // and never announced its application. Each of these excuses is a line in docs/limits.md
-// or docs/internals/faults.md.
+// or docs/faults.md.
 func (n *nemesis) mayStayQuiet(c call, found findings.List) bool {
 	return slices.ContainsFunc(running(n.nodes), func(m *machine) bool {
 		needed := m == c.from || m == c.to || c.to == nil && n.serves(m, c.from)

@@ -68,7 +68,7 @@ type nemesis struct {
 type fault struct {
 	name string
 	mend func()
-	// hidden is true for a cut between pods without a keepalive, which docs/internals/faults.md describes.
+	// hidden is true for a cut between pods without a keepalive, which docs/faults.md describes.
 	hidden bool
 }
 

@@ -397,7 +397,7 @@ func (m *model) isStranger(node *simulator.Node) bool {
 var nameInText = regexp.MustCompile(`org/\S+`)
 
 // mayStayQuiet reports whether a lost session needs a node whose absence pages nobody. Each of these
-// excuses is a line in docs/limits.md or docs/internals/faults.md.
+// excuses is a line in docs/limits.md or docs/faults.md.
 func (m *model) mayStayQuiet(s session, status findings.List) bool {
 	view := m.w.View()
 	return slices.ContainsFunc(m.members, func(member *member) bool {

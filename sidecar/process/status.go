@@ -13,7 +13,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/internal/telemetry/systemd"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/sidecar"
@@ -110,22 +109,28 @@ func reportToSystemd(ctx context.Context, s *sidecar.Sidecar, options Options) {
 	if !systemd.NotifyEnabled() {
 		return
 	}
-	var seen sidecar.Status
-	var changedAt, due time.Time
-	sleep.Every(ctx, lineInterval, func() {
-		now := s.Status()
-		if now.DetachedFor = 0; now != seen {
-			seen, changedAt = now, time.Now()
-		} else if time.Now().Before(due) {
+	renewal := time.NewTimer(lineInterval)
+	defer renewal.Stop()
+	for wait := lineInterval; ; {
+		select {
+		case <-ctx.Done():
 			return
+		case <-s.Changed():
+			if wait > lineInterval { // Otherwise a renewal is due already, and further changes must not put it off.
+				wait = lineInterval
+				renewal.Reset(wait)
+			}
+			continue
+		case <-renewal.C:
 		}
 		site, longest := describe(ctx, s, options), unhealthyLineInterval
 		if site.GetHealthy() {
 			longest = healthyLineInterval
 		}
-		due = time.Now().Add(min(time.Since(changedAt), longest))
+		wait = min(2*wait, longest)
+		renewal.Reset(wait)
 		if err := systemd.Notify(systemd.StatusMessage(site.GetSummary())); err != nil {
 			options.Logger.Warn("cannot notify systemd", "error", err)
 		}
-	})
+	}
 }

@@ -43,7 +43,8 @@ func newSiteStatusCommand() *cobra.Command {
 		Long: "Say on a site's machine what is wrong with that site. The command asks the sidecar through a socket in its directory, " +
 			"and needs neither the cluster nor its credentials. It shows the node, its replica, its links, the certificates " +
 			"and the sidecar's last error, and warns if a restart would fail.\n\n" +
-			"Under the systemd units, run it as root or as a member of the group " + site.ServiceUser + ". In a pod, run it in the sidecar's container.\n\n" +
+			"Under the systemd units, run it as root or as a member of the group " + site.ServiceUser + ". " +
+			"In a pod, run it in the sidecar's container.\n\n" +
 			"Exit codes: 0 the site is healthy, 1 no sidecar answers, 2 usage, 4 messages are lost or at risk.",
 		Example: "  slim-cp sidecar status\n  slim-cp sidecar status --config slim-site/sidecar.yaml -o json",
 		Args:    cobra.NoArgs,
@@ -79,7 +80,8 @@ func (s *siteCheck) run(command *cobra.Command) error {
 	if answer.GetHealthy() {
 		heading = "Healthy"
 	}
-	if err := s.printer.Verdict(command, answer.GetHealthy(), heading, s.lines(answer), answer, reasons...); err != nil || answer.GetHealthy() {
+	err = s.printer.Verdict(command, answer.GetHealthy(), heading, s.lines(answer), answer, reasons...)
+	if err != nil || answer.GetHealthy() {
 		return err
 	}
 	return exit.NotConvergedError(answer.GetFindings()[0].GetCause())

@@ -105,6 +105,21 @@ func TestCrashTakesAServiceBeyondTheReturnOfItsNode(t *testing.T) {
 	}
 }
 
+func TestLateNewsOfACleanStopExcusesNoLaterCrash(t *testing.T) {
+	h, x := newHistory(t), appName("x", 1)
+	stopped := h.registerWithSidecar("a", "n", false)
+	h.must(goneCommand("a/n", stopped))
+	crashed := h.registerWithSidecar("a", "n", false)
+	h.announce(crashed, x)
+	h.must(failedCommand("a/n", crashed))
+	h.must(goneCommand("a/n", stopped))
+	h.registerWithSidecar("a", "n", false)
+	h.audit("a/n", &slimcppb.Audit{Absent: []*slimcppb.Name{x.Proto()}})
+	if lost := h.node("a/n").AllLostServices(h.clock); !slices.Contains(lost, "org/ns/x") {
+		t.Errorf("%q are lost", lost)
+	}
+}
+
 func TestServicesAreUnconfirmedBetweenACrashAndTheAudit(t *testing.T) {
 	h := newHistory(t)
 	own := h.registerWithSidecar("a", "n", false)

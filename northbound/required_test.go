@@ -101,3 +101,13 @@ func TestOutageOfARefusedGroupAdvisesItsCredentials(t *testing.T) {
 		t.Error(first)
 	}
 }
+
+func TestBareNameBesideAnInstanceIsNoSecondInstance(t *testing.T) {
+	f := working(t)
+	f.announce("a/1", "svc")
+	f.announceID("a/1", 1)
+	f.require("org/ns/svc", 2)
+	if missing := f.diagnosis().MissingInstances(); missing["org/ns/svc"] != 1 {
+		t.Errorf("%v are missing", missing)
+	}
+}

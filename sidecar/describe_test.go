@@ -154,3 +154,17 @@ func TestRegistrationRepeatsACleanStopUntilAReplicaHasServedTheNode(t *testing.T
 		run(false, true, false)
 	})
 }
+
+func TestAnswerLongBeforeTheEndMakesNoCleanStop(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		node, kill := r.connect(&controllerpb.RegisterNodeRequest{})
+		go r.ExpectNodeRestart()
+		answerList(node)
+		bubble.PassAndSettle(5 * time.Minute)
+		kill()
+		bubble.PassAndSettle(5 * time.Second)
+		if last := r.Describe(t.Context()).GetLastError(); !strings.Contains(last.GetCause(), "crashed or hung") {
+			t.Errorf("the last error is %v", last)
+		}
+	})
+}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/northbound"
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
@@ -176,6 +177,18 @@ func TestStatusExpectsNodesAndGroups(t *testing.T) {
 		"group beta has no connected node, group alpah not found (did you mean alpha?), 3 of 4 expected nodes connected")
 	checkErrorLine(t, runLine(t, address, "status --expect-groups alpha,alpha-2,beta", exit.NotConverged).Stderr, "group alpha-2 not found, group beta")
 	checkErrorLine(t, runLine(t, address, "status --wait --timeout 1s --expect-nodes 4", exit.NotConverged).Stderr, "within 1s")
+}
+
+// withoutLinks has no group with a link.
+type withoutLinks struct{ stub }
+
+func (*withoutLinks) ListGroups(context.Context, *controlplanepb.ListDomainsRequest) (*controlplanepb.ListDomainsResponse, error) {
+	return &controlplanepb.ListDomainsResponse{}, nil
+}
+
+func TestConnectedGroupWithoutALinkFailsItsExpectation(t *testing.T) {
+	isolate(t)
+	checkErrorLine(t, runLine(t, serve(t, &withoutLinks{}), "status --expect-groups alpha", exit.NotConverged).Stderr, "group alpha has no link")
 }
 
 // staleOnly says yes only to stale questions.

@@ -6,8 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/cmd/cli"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
+	"github.com/slim-cp/slim-cp/server"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -48,6 +50,14 @@ func TestOnlyAnInvalidFileHasItsOwnExitCode(t *testing.T) {
 	for _, file := range []string{filepath.Join(dir, "missing"), unfilled} {
 		if output, code := printed(t, "serve --config "+file); code != 1 {
 			t.Errorf("%s gives %d: %s", file, code, output)
+		}
+	}
+}
+
+func TestLeavingAndBeingRemovedHaveTheirOwnExitCodes(t *testing.T) {
+	for err, want := range map[error]int{server.ErrLeft: 13, cluster.ErrRemoved: 10} {
+		if got := exit.Code(withExitCode(err)); got != want {
+			t.Errorf("%q gives %d, want %d", err, got, want)
 		}
 	}
 }

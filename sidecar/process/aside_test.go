@@ -99,3 +99,15 @@ func TestSocketOfAKilledSidecarIsReplacedAndThatOfARunningOneStays(t *testing.T)
 		t.Errorf("the first sidecar: %v; the second one has logged %q", err, log.String())
 	}
 }
+
+func TestStepAsideThatTheSidecarGivesUpIsAnError(t *testing.T) {
+	options := directoryWithKey(t, "dir", 0o600)
+	defer serveSocket(options, "step-aside", asideSocket, func(_ context.Context, conn net.Conn) {
+		if n, _ := conn.Read(make([]byte, 1)); n > 0 {
+			_, _ = io.WriteString(conn, `{"error": "7 messages still wait"}`)
+		}
+	})()
+	if outcome, err := StepAside(t.Context(), options.Dir); !errors.Is(err, StepAsideTimeoutError{"7 messages still wait"}) {
+		t.Errorf("got %q and %v", outcome, err)
+	}
+}

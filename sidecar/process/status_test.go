@@ -2,6 +2,10 @@ package process
 
 import (
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -105,4 +109,37 @@ func TestStatusWarnsOfASecretThatTheClusterHasNotTaken(t *testing.T) {
 	expect(false, 0) // The next registration tries the file's secret.
 	must.Value(settings.token(t.Context(), "berlin", "n"))
 	expect(true, 0)
+}
+
+func TestSiteWithOnlyAWarningIsHealthy(t *testing.T) {
+	options := Options{Dir: t.TempDir(), CheckFiles: func(_ context.Context, site *slimcppb.SiteStatus) {
+		site.Findings = append(site.Findings, &slimcppb.Finding{Impact: slimcppb.Impact_IMPACT_NONE, Cause: "a restart would fail"})
+	}}
+	runSite(t, options)
+	var site *slimcppb.SiteStatus
+	shortWait.UntilTrue(t, "a replica serves the node", func() bool {
+		site, _ = Status(t.Context(), options.Dir)
+		return site.GetReplica().GetAttached()
+	})
+	if !site.GetHealthy() || !strings.HasSuffix(site.GetSummary(), "; warning: a restart would fail") {
+		t.Errorf("the site is %v", site)
+	}
+}
+
+func TestCertificateThatExpiresSoonIsAWarning(t *testing.T) {
+	dir := t.TempDir()
+	public, private, err := ed25519.GenerateKey(nil)
+	must.Succeed(t, err)
+	const more = "auth: {type: shared_secret, secret: 'the secret of a site, 32 bytes or more'}\nlinks: {mtls: true, ca_file: DIR/ca.pem}"
+	const year = 365 * 24 * time.Hour
+	for left, warnings := range map[time.Duration]int{time.Hour: 1, year: 0} {
+		template := &x509.Certificate{NotBefore: time.Now().Add(-year), NotAfter: time.Now().Add(left), IsCA: true, BasicConstraintsValid: true}
+		der := must.Value(x509.CreateCertificate(rand.Reader, template, template, public, private))
+		must.Succeed(t, os.WriteFile(filepath.Join(dir, "ca.pem"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
+		site := &slimcppb.SiteStatus{}
+		must.Value(Load(t.Context(), Flags{ConfigPath: siteFile(t, dir, more)}, io.Discard)).checkFiles(t.Context(), site)
+		if found := site.GetFindings(); len(found) != warnings || warnings > 0 && !strings.HasPrefix(found[0].GetCause(), "CA of links: ") {
+			t.Errorf("with %v left, the findings are %v", left, found)
+		}
+	}
 }

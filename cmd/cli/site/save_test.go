@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
 func TestEditKeepsNoNewSecretOutAndOutlastsForce(t *testing.T) {
@@ -47,5 +49,18 @@ func TestOnlyAFileThatSaveWouldReplaceCanLoseSettings(t *testing.T) {
 	}
 	if err := s.CheckKeepsSettings(t.Context()); err != nil {
 		t.Errorf("with an edited file: %v", err)
+	}
+}
+
+func TestSaveForTheUnitsKeepsASymlinkToAnUnchangedFile(t *testing.T) {
+	s := Site{Group: "a", NodeID: "n", Addresses: []string{"cp:1"}, Dir: t.TempDir(), Listen: "127.0.0.1:1", Secret: "first"}
+	s.Service = &Account{UID: os.Getuid(), GID: os.Getgid()}
+	must.Value(s.Save(false))
+	link, target := filepath.Join(s.Dir, secretFile), filepath.Join(t.TempDir(), "renewed")
+	must.Succeed(t, errors.Join(os.Rename(link, target), os.Symlink(target, link)))
+	s.Listen = "127.0.0.1:2"
+	must.Value(s.Save(false))
+	if got, err := os.Readlink(link); got != target {
+		t.Errorf("the link leads to %q: %v", got, err)
 	}
 }

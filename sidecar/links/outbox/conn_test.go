@@ -80,6 +80,30 @@ func TestSiteWithoutAWindowHoldsUpNobody(t *testing.T) {
 	})
 }
 
+func TestSiteGetsNoMoreThanTheCreditOfItsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, NewPool(0), 2*siteWindow)
+		l.setHanging(true)
+		l.pour(bulk, 60, 50*kB, MB)
+		if state := l.State(); !state.LacksCredit {
+			t.Errorf("the outbox has %+v", state)
+		}
+		if missing := l.missing(); len(missing) > 0 {
+			t.Errorf("missing: %v", missing)
+		}
+	})
+}
+
+func TestWaitIsTheAgeOfTheOldestMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, NewPool(0), 0)
+		l.pour(bulk, 5, kB, kB)
+		if state := l.State(); state.Wait != 5*time.Second {
+			t.Errorf("the outbox has %+v", state)
+		}
+	})
+}
+
 func TestSiteThatStopsInAFrameKeepsNoCreditFromTheNode(t *testing.T) {
 	withLink(t, func(t *testing.T, l *link) {
 		l.setHanging(true)

@@ -140,3 +140,19 @@ func TestFullPoolHoldsBackOnlyTheSitesAboveTheirShare(t *testing.T) {
 		senders.Wait()
 	})
 }
+
+func TestLargestGroupLosesFirstAlsoIfAnotherExceedsItsShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := NewPool(64 << 20)
+		hung := func(size int) *link {
+			l := open(t, pool, 64*kB)
+			l.setHanging(true)
+			l.pour(bulk, size/(50*kB), 50*kB, MB)
+			return l
+		}
+		large, medium, small := hung(8*MB), hung(5500*kB), hung(2*MB)
+		if large.State().Dropped == 0 || medium.State().Dropped > 0 || small.State().Dropped > 0 {
+			t.Errorf("the outboxes have %+v, %+v and %+v", large.State(), medium.State(), small.State())
+		}
+	})
+}

@@ -48,19 +48,25 @@ func (s Surface) Keeps(tb testing.TB, kind string) {
 		if err != nil {
 			tb.Fatal(err)
 		}
-		givenUp, err := os.ReadFile(filepath.Join(filepath.Dir(promise.Path), "given-up.txt"))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			tb.Fatal(err)
-		}
-		offered := ParseSurface(string(givenUp))
-		maps.DeleteFunc(offered, func(subject string, _ []string) bool { _, stays := s[subject]; return !stays })
-		for subject, properties := range s {
-			offered.Add(subject, properties...)
-		}
-		for _, line := range offered.Lacks(string(promised)) {
+		for _, line := range s.WithGivenUp(tb, filepath.Dir(promise.Path)).Lacks(string(promised)) {
 			tb.Errorf("BREAK in %s of %s: %s", kind, promise.Version, line)
 		}
 	}
+}
+
+// WithGivenUp returns the surface with the properties that given-up.txt in a version's folder lists for its subjects.
+func (s Surface) WithGivenUp(tb testing.TB, folder string) Surface {
+	tb.Helper()
+	givenUp, err := os.ReadFile(filepath.Join(folder, "given-up.txt"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		tb.Fatal(err)
+	}
+	offered := ParseSurface(string(givenUp))
+	maps.DeleteFunc(offered, func(subject string, _ []string) bool { _, stays := s[subject]; return !stays })
+	for subject, properties := range s {
+		offered.Add(subject, properties...)
+	}
+	return offered
 }
 
 // recordIn writes the surface to a file. If an earlier run wrote that file, only what both runs

@@ -164,7 +164,7 @@ func TestClonedDataDirectoryIsRefused(t *testing.T) {
 
 func TestRemovedReplicaEnds(t *testing.T) {
 	t.Parallel()
-	const exitRemoved = 10
+	const exitRemoved, exitLeft = 10, 13
 	replicas := process.FormCluster(t, binaries, 3, "")
 	removed := replicas[2]
 	replicas[1].MustOperate(t, "cluster", "remove", "cp-3")
@@ -181,7 +181,7 @@ func TestRemovedReplicaEnds(t *testing.T) {
 	anew.MustOperate(t, "cluster", "join", replicas[1].Cluster)
 	waitTolerance(t, anew, 1)
 	anew.MustOperate(t, "cluster", "leave")
-	if code := anew.Wait(t, clusterTime); code != exitRemoved {
+	if code := anew.Wait(t, clusterTime); code != exitLeft {
 		t.Errorf("a replica that left: exit code %d: %s", code, lastLine(anew.Process))
 	}
 	// One that leads hands over first.

@@ -190,6 +190,9 @@ func (a *applier) endSession(name SessionName, reason slimcppb.LossReason) {
 	} else if newest.Name != before.Name {
 		a.setCommandSession(&node, newest)
 		node.Aside = a.asideAfterSessionSwitch(old)
+		if newest.Epoch < node.Crash.ReturnEpoch { // The session that looked like a return from a crash was that of a copy.
+			node.Crash.ReturnEpoch = 0
+		}
 	}
 	a.setNode(&node)
 	a.addNodeToFeed(node.ID)

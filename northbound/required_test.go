@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 func (f *fleet) require(service string, count uint32) {
@@ -49,6 +50,15 @@ func TestOnlyReachableInstancesCount(t *testing.T) {
 			t.Errorf("%s: %v are missing, with the impact %v: %q", name, report.MissingInstances(), found.Impact(), found.Texts())
 		}
 	}
+}
+
+func TestGaugeCountsMissingInstances(t *testing.T) {
+	f := working(t)
+	f.require("org/ns/app", 1)
+	healthy := f.metrics(t)
+	f.withdraw("a/1", "app")
+	f.clock = f.clock.Add(time.Minute)
+	scrape.WantRise(t, `slimcp_state_missing_instances{service="org/ns/app"}`, healthy, f.metrics(t))
 }
 
 func TestInstanceOfTheOnlyGroupIsReachable(t *testing.T) {

@@ -1,6 +1,7 @@
 package scenarios_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
 	"github.com/slim-cp/slim-cp/test/rig/bubble"
+	"github.com/slim-cp/slim-cp/test/rig/findings"
 	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
@@ -24,7 +26,7 @@ func TestExplainTrustsTheLinkOfACutOffSourceButNotItsRuledInstance(t *testing.T)
 		s.Settle()
 		s.Isolate(source, true)
 		bubble.Pass(time.Minute)
-		if answer := explainRoute(t, s.World, world.Key(world.Name("x")).String(), "a"); !answer.GetWorks() {
+		if answer := explainRoute(t, s.World, world.Key(world.Name("x")).String(), "a"); !doubtsOnlyTheInstance(answer) {
 			t.Errorf("of running sessions: %v", answer)
 		}
 		if answer := explainRoute(t, s.World, "org/ns/x", "a"); answer.GetReason() != slimcppb.Reason_REASON_NODE_DISCONNECTED {
@@ -73,4 +75,10 @@ func TestExplainWarnsOfSessionsThatPassACutOffGroup(t *testing.T) {
 			t.Errorf("a share of %v arrives, and explain says %v", share, answer)
 		}
 	})
+}
+
+// doubtsOnlyTheInstance reports whether the path is sound, and the instance at its end may have ended.
+func doubtsOnlyTheInstance(answer *slimcppb.Explanation) bool {
+	doubts := findings.InTheWay(answer)
+	return len(doubts) == 1 && strings.Contains(doubts[0].GetCause(), "whether its instance still runs")
 }

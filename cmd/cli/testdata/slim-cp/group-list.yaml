@@ -1,5 +1,5 @@
 groups:
-  - applied_links: 0
+  - applied_links: 1
     connected_nodes: 2
     domain_name: alpha
     node_count: 2
@@ -7,7 +7,7 @@ groups:
       - alpha/gateway-1
       - alpha/gateway-2
     state: CONNECTED
-    wanted_links: 0
+    wanted_links: 1
   - applied_links: 0
     connected_nodes: 0
     domain_name: delta

@@ -54,11 +54,10 @@ func TestOnlyReachableInstancesCount(t *testing.T) {
 
 func TestGaugeCountsMissingInstances(t *testing.T) {
 	f := working(t)
-	f.require("org/ns/app", 1)
-	healthy := f.metrics(t)
+	f.require("org/ns/app", 2)
+	withOne := f.metrics(t)
 	f.withdraw("a/1", "app")
-	f.clock = f.clock.Add(time.Minute)
-	scrape.WantRise(t, `slimcp_state_missing_instances{service="org/ns/app"}`, healthy, f.metrics(t))
+	scrape.WantRise(t, `slimcp_state_missing_instances{service="org/ns/app"}`, withOne, f.metrics(t))
 }
 
 func TestInstanceOfTheOnlyGroupIsReachable(t *testing.T) {

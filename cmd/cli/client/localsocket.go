@@ -17,8 +17,11 @@ import (
 // LocalSocket is where a generated replica serves root and its own group. Only tests change it.
 var LocalSocket = config.DefaultLocalSocket
 
-// ReplicaDir and SidecarDir exist once the packaged units have run. Only tests change them.
-var ReplicaDir, SidecarDir = "/var/lib/slim-cp", "/var/lib/slim-cp-sidecar"
+// These directories exist once the packaged units have run. Only tests change them.
+var (
+	ReplicaDir = "/var/lib/slim-cp"
+	SidecarDir = "/var/lib/slim-cp-sidecar"
+)
 
 // NeedsPortAnnotation marks a command that derives other addresses from the server's host.
 const NeedsPortAnnotation = "needs-port"

@@ -26,6 +26,7 @@ print(f"--volume=/usr/lib/{sysconfig.get_config_var('MULTIARCH')}:/opt/libraries
 	invitingReplica = `
 northbound: {endpoint: "127.0.0.1:50051", tls: {insecure: true}}
 southbound: {endpoint: "127.0.0.1:20052", tls: {source: {type: file, cert: /etc/slim-cp/cp.pem, key: /etc/slim-cp/cp.key}}}
+database: {type: raft, path: /var/lib/slim-cp}
 topology:
   links: [{group: hub-a, neighbors: ["*"]}, {group: hub-b, neighbors: ["*"]}]
   registration_auth: {type: shared_secret}

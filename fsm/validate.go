@@ -351,7 +351,8 @@ func FleetProblems(config *slimcppb.FleetConfig) []string {
 		addProblem("%v", fault)
 	}
 	for _, fault := range namerules.CheckRequired(config.GetRequiredServices()) {
-		addProblem("min_instances of %s: %v", unicode15.Quote(shortenValue(config.GetRequiredServices()[fault.RuleIndex].GetService())), fault.Err)
+		service := config.GetRequiredServices()[fault.RuleIndex].GetService()
+		addProblem("min_instances of %s: %v", unicode15.Quote(shortenValue(service)), fault.Err)
 	}
 	if key, err := namerules.CheckGuard(config.GetGuard(), rules, CheckGroup); err != nil {
 		addProblem("guard.%s: %v", key, err)

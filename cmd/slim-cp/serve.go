@@ -73,7 +73,8 @@ func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 		logger.Warn(warning.Error())
 	}
 	return withExitCode(server.Run(ctx, server.Options{
-		Config: settings, Reload: read, Hangups: hangups, Version: versionText(), Logger: logger, Log: log, Stdout: output.At(hclog.Info), Stderr: stderr,
+		Config: settings, Reload: read, Hangups: hangups, Version: versionText(), Logger: logger, Log: log,
+		Stdout: output.At(hclog.Info), Stderr: stderr,
 	}))
 }
 

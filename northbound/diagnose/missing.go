@@ -10,7 +10,8 @@ import (
 // This file finds the services that should run, and do not.
 
 // returnedRemedy is the advice for a service that is missing although its node is back.
-const returnedRemedy = "restart its application, which may have given up on node %s; if it was only a client, this ends in %.0f minutes at most"
+const returnedRemedy = "restart its application, which may have given up on node %s; " +
+	"if it was only a client, this ends in %.0f minutes at most"
 
 // checkLostServices finds the services whose last instance has ended with a node (protocol D8). The
 // applications of a node that is only cut off may have returned, and that node has a finding of its own.

@@ -137,7 +137,8 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 
 	slimcppb.Reason_REASON_GROUP_DISCONNECTED: {
 		impact: Loss, followsOutage: true, helpSection: helpSite,
-		remedy: `run "slim-cp sidecar status" at the site, and restart a hung node with its applications; or "slim-cp group forget" a closed site`,
+		remedy: `run "slim-cp sidecar status" at the site, and restart a hung node with its applications; ` +
+			`or "slim-cp group forget" a closed site`,
 	},
 	slimcppb.Reason_REASON_GROUP_SILENT: {
 		impact: Loss, blocksConvergence: true, helpSection: helpUnlinked,

@@ -32,18 +32,24 @@ func (j *groupJoin) defineSettings(command *cobra.Command) {
 	flags := command.Flags()
 	flags.StringVar(&j.NodeID, "node-id", "", "the node's `id` in its group (default: the name of the host, or of the pod)")
 	flags.StringVar(&j.Listen, "listen", "", "`IP:PORT` at which applications connect (default 127.0.0.1:46357; in a pod 0.0.0.0:46357)")
-	flags.StringVar(&j.External, "external-endpoint", "", "`HOST:PORT` at which other groups dial this site; the sidecar listens on that port, with mTLS (default: it only dials)")
+	flags.StringVar(&j.External, "external-endpoint", "",
+		"`HOST:PORT` at which other groups dial this site; the sidecar listens on that port, with mTLS (default: it only dials)")
 	flags.StringVar(&j.LinkListen, "link-listen", "",
-		"loopback `IP:PORT` at which the node takes those links from the sidecar (default "+defaultLinkListen+", or one that follows from --sidecar-listen)")
-	flags.StringVar(&j.CertFile, "cert-file", "", "`file` with a certificate by which the node serves the external endpoint itself, without mTLS")
+		"loopback `IP:PORT` at which the node takes those links from the sidecar "+
+			"(default "+defaultLinkListen+", or one that follows from --sidecar-listen)")
+	flags.StringVar(&j.CertFile, "cert-file", "",
+		"`file` with a certificate by which the node serves the external endpoint itself, without mTLS")
 	flags.StringVar(&j.KeyFile, "key-file", "", "`file` with the key of that certificate")
-	flags.StringVar(&j.linkCAFile, "link-ca-file", "", "`file` with the CA of the sites that use --cert-file (default: that of the invitation)")
-	flags.BoolVar(&j.MTLSOnly, "mtls-only", false, "trust no CA on links, only the keys of neighbours; the site then cannot dial one that uses --cert-file")
+	flags.StringVar(&j.linkCAFile, "link-ca-file", "",
+		"`file` with the CA of the sites that use --cert-file (default: that of the invitation)")
+	flags.BoolVar(&j.MTLSOnly, "mtls-only", false,
+		"trust no CA on links, only the keys of neighbours; the site then cannot dial one that uses --cert-file")
 	flags.BoolVar(&j.LowLatency, "low-latency", false,
 		"for nodes before 3.5: let the sidecar dial the links, and give applications a Unix socket; a sidecar that hangs then cuts the site off")
 	flags.BoolVar(&j.noSidecar, "no-sidecar", false, "let the node connect to the control plane by itself")
 	flags.StringVar(&j.Sidecar, "sidecar-listen", defaultSidecar, "loopback `IP:PORT` at which the sidecar serves the node")
-	flags.BoolVar(&j.Kubernetes, "kubernetes", false, "write Secrets and values for the chart slim-site instead, and a kustomization for upstream's chart")
+	flags.BoolVar(&j.Kubernetes, "kubernetes", false,
+		"write Secrets and values for the chart slim-site instead, and a kustomization for upstream's chart")
 	flags.StringVar(&j.namespace, "namespace", "", "with --kubernetes: the `namespace` in the printed commands (default slim-GROUP)")
 	cmdline.CompleteFlag(command, "namespace", cobra.NoFileCompletions)
 	flags.StringVar(&j.Image, "image", "", "with --kubernetes: the `image` of slim-cp, for the sidecar")

@@ -10,7 +10,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // waitRecorded waits until all know of a replica's present start.
@@ -86,7 +85,7 @@ func TestAnOlderImageOfADataDirectoryDoesNotVote(t *testing.T) {
 		if err := back.Err(); !errors.Is(err, cluster.ErrDuplicate) {
 			t.Errorf("the image stopped with %v", err)
 		}
-		if bubble.PassAndSettle(time.Second); leads(e.replicas["b"]) {
+		if synctest.Sleep(time.Second); leads(e.replicas["b"]) {
 			t.Error("it has voted")
 		}
 	})

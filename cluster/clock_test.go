@@ -10,7 +10,6 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/internal/network/budget"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -31,7 +30,7 @@ func TestTheStatesClockFollowsMostVoters(t *testing.T) {
 		a := e.replicas["a"]
 
 		offsets["a"].Store(int64(-year))
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		if behind := time.Since(a.View().Clock()); behind > 2*time.Minute || !strings.Contains(a.ClockNote(), "Correct the clocks") {
 			t.Errorf("one leader has set the clock back by %v, and says %q", behind, a.ClockNote())
 		}
@@ -39,12 +38,12 @@ func TestTheStatesClockFollowsMostVoters(t *testing.T) {
 		offsets["a"].Store(int64(2 * year))
 		propose(t, a, register(1))
 		offsets["a"].Store(int64(year))
-		bubble.PassAndSettle(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		if ahead := time.Until(a.View().Clock()); ahead < 2*year-time.Minute {
 			t.Errorf("a leader that is still ahead of the others has set the clock to %v from now", ahead)
 		}
 		offsets["a"].Store(0)
-		bubble.PassAndSettle(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		for name, replica := range e.replicas {
 			for node := range replica.View().Nodes() {
 				if replica.View().Clock().After(time.Now()) || node.CreatedAt.After(time.Now()) || replica.ClockNote() != "" {
@@ -67,7 +66,7 @@ func TestANewLeaderMendsTheTimesThatTheLastOneLeft(t *testing.T) {
 		e.unite("a", "b", "c")
 		e.waitVoters("a", "b", "c")
 		e.transfer("a")
-		bubble.PassAndSettle(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		offset.Store(int64(time.Hour))
 		propose(t, a, register(1))
 		offset.Store(0)
@@ -77,7 +76,7 @@ func TestANewLeaderMendsTheTimesThatTheLastOneLeft(t *testing.T) {
 			t.Fatal("nothing is left to mend")
 		}
 		e.transfer("b")
-		bubble.PassAndSettle(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		if _, left := a.View().TimeAhead(); left {
 			t.Error("a record keeps a time ahead")
 		}
@@ -97,7 +96,7 @@ func TestTheSmallestVoterLimitsTheNames(t *testing.T) {
 		e.transfer("a")
 		expect := func(what string, memory int64) {
 			t.Helper()
-			bubble.PassAndSettle(15 * time.Second)
+			synctest.Sleep(15 * time.Second)
 			limit, _ := e.replicas["a"].View().NameLimit()
 			if limit.GetCapacity() != uint64(budget.Names(memory, 0, 0)) || limit.GetAllowed() != uint64(budget.Names(memory, 0, 100)/2) {
 				t.Errorf("%s: %v", what, limit)
@@ -111,7 +110,7 @@ func TestTheSmallestVoterLimitsTheNames(t *testing.T) {
 		e.transfer("b")
 		expect("the next leader has never heard from it", 128<<20)
 		e.start("c", func(o *cluster.Options) { o.MemoryLimit = nil })
-		bubble.PassAndSettle(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		expect("it returns without a limit", 1<<30)
 	})
 }

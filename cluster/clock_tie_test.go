@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestHalfOfTheVotersDoNotSetTheClockBack(t *testing.T) {
@@ -26,7 +25,7 @@ func TestHalfOfTheVotersDoNotSetTheClockBack(t *testing.T) {
 		e.transfer("a")
 		before := a.View().Clock()
 		offset.Store(int64(-time.Hour))
-		if bubble.PassAndSettle(15 * time.Second); a.View().Clock().Before(before) {
+		if synctest.Sleep(15 * time.Second); a.View().Clock().Before(before) {
 			t.Errorf("the clock went from %v to %v", before, a.View().Clock())
 		}
 	})

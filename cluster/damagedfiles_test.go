@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -123,7 +122,7 @@ func TestADamagedSnapshotIsReplacedFromTheLog(t *testing.T) {
 				damaged := newestSnapshot(t, options.DataDir)
 				spoil(t, damaged)
 				replica = start(t, options)
-				bubble.PassAndSettle(repairTime)
+				synctest.Sleep(repairTime)
 				if left := snapshotDirs(t, options.DataDir); replica.View().NodeCount() != 12 || len(left) != 1 || left[0] == damaged {
 					t.Errorf("%d nodes, and the snapshots %v", replica.View().NodeCount(), left)
 				}
@@ -175,7 +174,7 @@ func TestARottenSnapshotIsReplacedWithinAnHour(t *testing.T) {
 		replica := start(t, options)
 		restoreOwnState(t, replica)
 		rot(t, newestSnapshot(t, options.DataDir))
-		bubble.PassAndSettle(time.Hour + repairTime)
+		synctest.Sleep(time.Hour + repairTime)
 		stop(t, replica)
 		start(t, options)
 	})
@@ -199,11 +198,11 @@ func TestARunningReplicaWritesItsFilesAgain(t *testing.T) {
 				e.form(names...)
 				restoreOwnState(t, e.replicas[e.leader()])
 				e.waitApplied(propose(t, e.replicas["a"], register(1)).Index)
-				bubble.PassAndSettle(recordingTime)
+				synctest.Sleep(recordingTime)
 				for _, name := range names {
 					spoil(t, e.dirs[name])
 				}
-				bubble.PassAndSettle(repairTime)
+				synctest.Sleep(repairTime)
 				for _, name := range names {
 					for _, file := range []string{"snapshots", "identity.json", "membership.json", "committed", "lock"} {
 						if info, err := os.Stat(filepath.Join(e.dirs[name], file)); err != nil || info.Size() == 0 || info.Mode().Perm()&0o077 != 0 {
@@ -228,11 +227,11 @@ func TestASnapshotThatCannotBeReplacedIsInTheStatus(t *testing.T) {
 		restoreOwnState(t, replica)
 		noted := func() bool { return strings.Contains(fmt.Sprint(ownStatus(t, replica).Findings), "damaged snapshot") }
 		must.Succeed(t, errors.Join(os.RemoveAll(snapshots), os.WriteFile(snapshots, nil, 0o600)))
-		if bubble.PassAndSettle(repairTime); !noted() {
+		if synctest.Sleep(repairTime); !noted() {
 			t.Error("the status has no note")
 		}
 		must.Succeed(t, os.Remove(snapshots))
-		if bubble.PassAndSettle(repairTime); noted() {
+		if synctest.Sleep(repairTime); noted() {
 			t.Error("the note stays")
 		}
 	})
@@ -298,7 +297,7 @@ func TestAMajorityWhoseLogsAreGoneAcknowledgesNothing(t *testing.T) {
 					if _, err := e.replicas[name].Propose(t.Context(), register(1)); err == nil {
 						t.Errorf("%s has acknowledged a change", name)
 					}
-					bubble.PassAndSettle(repairTime)
+					synctest.Sleep(repairTime)
 				}
 				for _, name := range []string{"a", "b"} {
 					problem := memberOf(t, e.replicas["c"].Status(t.Context()), e.replicas[name].ReplicaID()).Problem
@@ -371,7 +370,7 @@ func TestALeaderReplacesADamagedSnapshotForTheFollowerThatItNeeds(t *testing.T) 
 		e.kill("c")
 		rot(t, newestSnapshot(t, e.dirs["a"]))
 		cutOff.Store(false)
-		if bubble.PassAndSettle(20 * time.Second); !hasNode(e.replicas["b"].View(), 1) {
+		if synctest.Sleep(20 * time.Second); !hasNode(e.replicas["b"].View(), 1) {
 			t.Errorf("b is not fed, and a is %v: %v", a.Raft().State(), a.Err())
 		}
 	})

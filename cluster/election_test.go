@@ -9,7 +9,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/test/rig/authority"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
@@ -53,7 +52,7 @@ func withThreeAndFive(t *testing.T, change func(*cluster.Options), test func(*te
 					e.join(name, "a")
 				}
 				e.waitVoters(names...)
-				bubble.PassAndSettle(time.Second)
+				synctest.Sleep(time.Second)
 				test(t, e)
 			})
 		})
@@ -92,7 +91,7 @@ func TestAKilledLeaderIsReplacedAtOnce(t *testing.T) {
 			}
 			e.start(killed)
 			e.waitVoters(names...)
-			bubble.PassAndSettle(time.Second)
+			synctest.Sleep(time.Second)
 		}
 	})
 }
@@ -132,7 +131,7 @@ func TestTheLongestLogStandsEarly(t *testing.T) {
 		e.network.refuse("b", "a")
 		e.network.reset("b")
 		propose(t, e.replicas["a"], register(100))
-		bubble.PassAndSettle(100 * time.Millisecond)
+		synctest.Sleep(100 * time.Millisecond)
 		if took, terms := e.failOver(); took > 5*atOnce || terms != 1 || e.leader() != "c" {
 			t.Errorf("%s leads after %s and %d terms", e.leader(), took, terms)
 		}
@@ -160,7 +159,7 @@ func TestALivingLeaderKeepsItsTerm(t *testing.T) {
 			return func() {
 				e.network.refuse("a", callers...)
 				e.network.reset("a")
-				bubble.PassAndSettle(moment)
+				synctest.Sleep(moment)
 				e.network.refuse("a")
 			}
 		}
@@ -174,24 +173,24 @@ func TestALivingLeaderKeepsItsTerm(t *testing.T) {
 			{"refusing all followers but the first", refusing(followers[1:]...)},
 			{"a cut of one follower", func() {
 				e.network.separate("a", []string{"b"}, true)
-				bubble.PassAndSettle(3 * time.Second)
+				synctest.Sleep(3 * time.Second)
 				e.network.separate("a", []string{"b"}, false)
 			}},
 			{"refusing all followers but one, which has long been without a leader", func() {
 				e.network.set(map[[2]string]bool{{"a", "c"}: true})
-				bubble.PassAndSettle(3 * time.Second)
+				synctest.Sleep(3 * time.Second)
 				refusing(slices.DeleteFunc(slices.Clone(followers), func(name string) bool { return name == "c" })...)()
 				e.network.set(nil)
 			}},
 			{"a pause", func() {
 				defer e.network.freeze("a")()
-				bubble.PassAndSettle(moment)
+				synctest.Sleep(moment)
 			}},
 		}
 		_, term := e.replicas["a"].Leadership()
 		for _, fault := range faults {
 			fault.inject()
-			bubble.PassAndSettle(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 			for name, replica := range e.replicas {
 				if now := replica.Raft().CurrentTerm(); now != term {
 					t.Fatalf("after %s, %s is in term %d instead of %d", fault.name, name, now, term)
@@ -225,7 +224,7 @@ func TestTheTimeoutsApplyUnlessAllVotersAgree(t *testing.T) {
 			e := newEnsemble(t)
 			e.fencing = true
 			e.form("a", "b", "c", "d", "e")
-			bubble.PassAndSettle(time.Second)
+			synctest.Sleep(time.Second)
 			e.replicas["e"].Fence("a test")
 			e.kill(e.leader())
 			if successor := e.leader(); e.earlyElections() != 0 {

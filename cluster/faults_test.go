@@ -17,7 +17,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -172,7 +171,7 @@ func TestTwoClustersDoNotMerge(t *testing.T) {
 		}
 		propose(t, e.replicas["a"], registerNamed("after", 2))
 		propose(t, e.replicas["b"], registerNamed("after", 2))
-		bubble.PassAndSettle(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		if view := e.replicas["b"].View(); view.ClusterID() == e.replicas["a"].ClusterID() {
 			t.Error("the clusters have merged")
 		}
@@ -544,7 +543,7 @@ func TestReplicaThatHasNotCaughtUpIsNotReady(t *testing.T) {
 		unblock := disk.block()
 		defer unblock()
 		c := e.start("c", func(o *cluster.Options) { *o = o.WithLogs(disk.wrap) })
-		if bubble.PassAndSettle(time.Second); c.Ready() {
+		if synctest.Sleep(time.Second); c.Ready() {
 			t.Error("it is ready before it has written what it lacks")
 		}
 		unblock()

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -101,7 +100,7 @@ func TestLeaderStaysWhenTheOthersDisksAreFull(t *testing.T) {
 		for _, name := range []string{"b", "c"} {
 			defer fillDisk(t, filepath.Join(e.dirs[name], "raft.db"))()
 		}
-		if bubble.PassAndSettle(time.Minute); e.replicas["a"].Err() != nil {
+		if synctest.Sleep(time.Minute); e.replicas["a"].Err() != nil {
 			t.Errorf("the only one that can write stopped: %v", e.replicas["a"].Err())
 		}
 	})

@@ -12,7 +12,6 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
@@ -71,7 +70,7 @@ func TestLeaderThatAppliesNothingIsNotHealthy(t *testing.T) {
 			if time.Since(began) > 17*time.Second {
 				t.Fatal("it is called healthy")
 			}
-			bubble.PassAndSettle(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		if took := time.Since(began); took < 14*time.Second {
 			t.Errorf("it is called not healthy after %s", took)
@@ -96,16 +95,16 @@ func TestLeaderThatComesRoundIsHealthy(t *testing.T) {
 		defer stop(t, replica)
 		release := holdApply(store)
 		checkpointAsLeader(t, replica)
-		bubble.PassAndSettle(19 * time.Second)
+		synctest.Sleep(19 * time.Second)
 		if replica.Problem() == "" {
 			t.Fatal("it is called healthy")
 		}
 		release()
-		bubble.PassAndSettle(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		if status := ownStatus(t, replica); !status.Healthy || replica.Problem() != "" {
 			t.Errorf("its problem is %q", status.Problem)
 		}
-		bubble.PassAndSettle(5 * time.Minute)
+		synctest.Sleep(5 * time.Minute)
 		if err := replica.Err(); err != nil {
 			t.Error(err)
 		}
@@ -119,7 +118,7 @@ func TestQuietLeaderIsHealthy(t *testing.T) {
 		replica := start(t, cluster.Options{}.WithLogs(logs.wrap))
 		before := len(logs.written())
 		for range 600 {
-			bubble.PassAndSettle(time.Second)
+			synctest.Sleep(time.Second)
 			if problem := replica.Problem(); problem != "" {
 				t.Fatal(problem)
 			}
@@ -131,7 +130,7 @@ func TestQuietLeaderIsHealthy(t *testing.T) {
 		before = len(logs.written())
 		for i := range 100 {
 			propose(t, replica, register(i))
-			bubble.PassAndSettle(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		if wrote := len(logs.written()) - before; wrote > 105 {
 			t.Errorf("%d entries for 100 commands", wrote)
@@ -149,13 +148,13 @@ func TestRequestsAreForgottenAfterAMinute(t *testing.T) {
 			return &slimcppb.Command{RequestId: "once", Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: "s"}}}
 		}
 		propose(t, replica, command())
-		bubble.PassAndSettle(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		ahead.Store(int64(24 * time.Hour))
-		bubble.PassAndSettle(48 * time.Second)
+		synctest.Sleep(48 * time.Second)
 		if !propose(t, replica, command()).Repeated {
 			t.Error("it was forgotten within a minute")
 		}
-		bubble.PassAndSettle(30 * time.Second)
+		synctest.Sleep(30 * time.Second)
 		if index, remembered := replica.View().OldestRequest(); remembered {
 			t.Errorf("after 88 s that of entry %d is remembered", index)
 		}

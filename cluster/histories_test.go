@@ -17,7 +17,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -68,7 +67,7 @@ func twoHistories(t *testing.T, withSnapshot bool, changeA func(*cluster.Options
 	e := newEnsemble(t)
 	e.fencing = true
 	e.form("a", "b", "c")
-	bubble.PassAndSettle(recordingTime)
+	synctest.Sleep(recordingTime)
 	images := map[string]string{"a": e.liveImage("a"), "b": e.liveImage("b")}
 	elect := func(others ...string) uint64 {
 		e.start("a", changeA)
@@ -158,7 +157,7 @@ func TestAReplicaWithAnotherHistoryWinsNoElection(t *testing.T) {
 		without("committed")(t, e.dirs["c"]) // Otherwise c's state would tell it that b has lost entries.
 		b, c := e.start("b", patient), e.start("c")
 		term := b.Raft().CurrentTerm()
-		if bubble.PassAndSettle(recordingTime); b.Raft().CurrentTerm() != term || !strings.Contains(c.Alarm(), "has another history") {
+		if synctest.Sleep(recordingTime); b.Raft().CurrentTerm() != term || !strings.Contains(c.Alarm(), "has another history") {
 			t.Errorf("the term went from %d to %d, and c says %q", term, b.Raft().CurrentTerm(), c.Alarm())
 		}
 		waitReady(t, e.start("a"))
@@ -196,10 +195,10 @@ func interruptRestore(t *testing.T, withSnapshot, withEntry string) *ensemble {
 	_, err := a.SaveSnapshot(t.Context(), &saved)
 	must.Succeed(t, err)
 	e.waitApplied(propose(t, a, register(1)).Index)
-	bubble.PassAndSettle(recordingTime)
+	synctest.Sleep(recordingTime)
 	index := a.LastLogIndex()
 	go func() { _, _ = a.RestoreSnapshot(t.Context(), &saved, false, keepNothing) }()
-	bubble.PassAndSettle(500 * time.Millisecond)
+	synctest.Sleep(500 * time.Millisecond)
 	if restoredAt.Load() <= index {
 		t.Fatal("no restore has begun")
 	}
@@ -318,7 +317,7 @@ func TestAFormerLeaderWithAFullDiskAppliesNothingUncommitted(t *testing.T) {
 		a := e.replicas["a"]
 		disk.deletionsFail.Store(true)
 		e.network.isolate("a", false)
-		if bubble.PassAndSettle(150 * time.Second); hasNode(a.View(), 1) {
+		if synctest.Sleep(150 * time.Second); hasNode(a.View(), 1) {
 			t.Error("it has applied a command that was never committed")
 		}
 		disk.deletionsFail.Store(false)
@@ -372,7 +371,7 @@ func TestAFollowerWithAnotherHistoryServesNoReadAfterItAcknowledgedAnEmptyEntry(
 		e := newEnsemble(t)
 		e.fencing = true
 		e.form("a", "b", "c")
-		bubble.PassAndSettle(recordingTime)
+		synctest.Sleep(recordingTime)
 		images := map[string]string{"a": e.liveImage("a"), "b": e.liveImage("b")}
 		e.killAll()
 		e.start("a")
@@ -393,7 +392,7 @@ func TestAFollowerWithAnotherHistoryServesNoReadAfterItAcknowledgedAnEmptyEntry(
 			return ok && strings.HasPrefix(to, "c-") && slices.ContainsFunc(appending.Entries, func(entry *raft.Log) bool { return entry.Type == raft.LogCommand })
 		}, losesNothing)))
 		propose(t, e.replicas["a"], register(1))
-		bubble.PassAndSettle(time.Second)
+		synctest.Sleep(time.Second)
 		if view, err := e.replicas["c"].Read(t.Context()); err == nil {
 			t.Errorf("c serves a read with %v", nodeIDs(view))
 		}
@@ -423,11 +422,11 @@ func TestAFollowerWithAFullDiskIsSentNoOlderSnapshot(t *testing.T) {
 		applied := b.View().Index()
 		disk.writesFail.Store(true)
 		propose(t, a, register(1))
-		if bubble.PassAndSettle(20 * time.Second); b.View().Index() < applied {
+		if synctest.Sleep(20 * time.Second); b.View().Index() < applied {
 			t.Errorf("b's state went back from index %d to %d", applied, b.View().Index())
 		}
 		disk.writesFail.Store(false)
-		if bubble.PassAndSettle(20 * time.Second); !hasNode(b.View(), 1) {
+		if synctest.Sleep(20 * time.Second); !hasNode(b.View(), 1) {
 			t.Errorf("b stays at index %d, and a is at %d", b.View().Index(), a.View().Index())
 		}
 	})

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // hang makes the next write of a replica take a minute.
@@ -19,7 +18,7 @@ func TestALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newSlowCluster(t)
-				defer bubble.PassAndSettle(time.Minute)
+				defer synctest.Sleep(time.Minute)
 				c.hang("a")
 				limit := 5500 * time.Millisecond
 				if losesOrder {
@@ -41,7 +40,7 @@ func TestALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
 func TestAHangAfterASlowWriteCostsTheOfficeAsSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t)
-		defer bubble.PassAndSettle(time.Minute)
+		defer synctest.Sleep(time.Minute)
 		c.slow("a", 1750*time.Millisecond)
 		propose(t, c.replicas["a"], register(7))
 		if c.hang("a"); !c.changesResume("b", 5500*time.Millisecond) {
@@ -54,16 +53,16 @@ func TestAHangAfterASlowWriteCostsTheOfficeAsSoon(t *testing.T) {
 func TestAHangInAnotherFileCostsTheLeaderItsOffice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t)
-		defer bubble.PassAndSettle(time.Minute)
+		defer synctest.Sleep(time.Minute)
 		a := c.replicas["a"]
 		go a.HangIn("committed", 30*time.Second)
-		if bubble.PassAndSettle(4900 * time.Millisecond); c.leader() != "a" {
+		if synctest.Sleep(4900 * time.Millisecond); c.leader() != "a" {
 			t.Error("it has lost its office early")
 		}
-		if bubble.PassAndSettle(time.Second); c.leader() == "a" {
+		if synctest.Sleep(time.Second); c.leader() == "a" {
 			t.Error("it still leads")
 		}
-		if bubble.PassAndSettle(20 * time.Second); a.Err() != nil || !strings.Contains(a.DiskProblem(), "committed") {
+		if synctest.Sleep(20 * time.Second); a.Err() != nil || !strings.Contains(a.DiskProblem(), "committed") {
 			t.Errorf("it stops with %v, and says %q", a.Err(), a.DiskProblem())
 		}
 	})
@@ -82,12 +81,12 @@ func TestALeaderKeepsItsOfficeInALongWrite(t *testing.T) {
 				e := newSlowCluster(t)
 				if c.dead != "" {
 					e.kill(c.dead)
-					bubble.PassAndSettle(2 * time.Second)
+					synctest.Sleep(2 * time.Second)
 				}
 				term := e.term("b")
 				e.slow(c.slow, c.sync)
 				stop := e.keepWriting("a")
-				bubble.PassAndSettle(30 * time.Second)
+				synctest.Sleep(30 * time.Second)
 				e.slow("abc", 0)
 				if stop(); e.term("b") != term {
 					t.Errorf("%d elections", e.term("b")-term)
@@ -101,12 +100,12 @@ func TestALeaderKeepsItsOfficeInALongWrite(t *testing.T) {
 func TestAFailedLeaderSendsNoHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t)
-		defer bubble.PassAndSettle(time.Minute)
+		defer synctest.Sleep(time.Minute)
 		c.kill("c")
-		bubble.PassAndSettle(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		c.hang("a")
 		waitDone(t, c.replicas["a"])
-		if bubble.PassAndSettle(3 * time.Second); time.Since(c.replicas["b"].Raft().LastContact()) < 2*time.Second {
+		if synctest.Sleep(3 * time.Second); time.Since(c.replicas["b"].Raft().LastContact()) < 2*time.Second {
 			t.Error("b still hears a")
 		}
 	})

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // recordingTime is long enough for a leader to record in the state how far all logs reach.
@@ -33,11 +31,11 @@ func TestAFormerLeaderThatHasLostEntriesIsFenced(t *testing.T) {
 		"right after the changes": func(e *ensemble) { e.kill("a") },
 		"and its successor hands over": func(e *ensemble) {
 			e.kill("a")
-			bubble.PassAndSettle(recordingTime)
+			synctest.Sleep(recordingTime)
 			e.transfer(e.followers()[0])
 		},
 		"with all others": func(e *ensemble) {
-			bubble.PassAndSettle(recordingTime)
+			synctest.Sleep(recordingTime)
 			for _, name := range []string{"b", "c", "a"} {
 				e.kill(name)
 			}
@@ -83,7 +81,7 @@ func TestReplicasThatAllGoBackElectALeader(t *testing.T) {
 					images := map[string]string{}
 					for i, name := range names {
 						propose(t, e.replicas["a"], register(i))
-						bubble.PassAndSettle(recordingTime)
+						synctest.Sleep(recordingTime)
 						if withSnapshots {
 							e.snapshotAll()
 						}
@@ -96,7 +94,7 @@ func TestReplicasThatAllGoBackElectALeader(t *testing.T) {
 					for _, name := range names {
 						e.start(name)
 					}
-					bubble.PassAndSettle(recordingTime)
+					synctest.Sleep(recordingTime)
 					propose(t, e.replicas[e.leader()], register(99))
 				})
 			})
@@ -109,7 +107,7 @@ func TestARestartedReplicaIsNotElectedByAnOutdatedOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, image := formWithImage(t, "b")
 		e.transfer("a")
-		bubble.PassAndSettle(recordingTime)
+		synctest.Sleep(recordingTime)
 		e.snapshotAll()
 		e.kill("c")
 		propose(t, e.replicas["a"], register(1))
@@ -118,7 +116,7 @@ func TestARestartedReplicaIsNotElectedByAnOutdatedOne(t *testing.T) {
 		e.dirs["b"] = image
 		setBoots(t, image, 100)
 		b, c := e.start("b"), e.start("c")
-		bubble.PassAndSettle(recordingTime)
+		synctest.Sleep(recordingTime)
 		if leads(b) || leads(c) {
 			t.Fatal("a replica leads that lacks an acknowledged change")
 		}
@@ -136,7 +134,7 @@ func TestAFencedReplicaNamesTheLeader(t *testing.T) {
 		eventually(t, "b is fenced", func() bool { return b.Fenced() != "" })
 		for _, name := range []string{"a", "c"} {
 			e.transfer(name)
-			bubble.PassAndSettle(recordingTime)
+			synctest.Sleep(recordingTime)
 			if got := b.Status(t.Context()).LeaderID; got != e.replicas[name].ReplicaID() {
 				t.Errorf("%s leads, and b names %q", name, got)
 			}

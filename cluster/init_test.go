@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // A rebuilt machine cannot know whether the replicas that it does not reach have a cluster.
@@ -43,7 +42,7 @@ func TestInitWhileAnotherReplicaFormsTheCluster(t *testing.T) {
 			e.start(name, func(o *cluster.Options) { o.Peers.Join, o.Peers.BootstrapExpect = []string{"a:1", "b:1", "c:1"}, 3 })
 		}
 		for end := time.Now().Add(time.Minute); len(e.replicas["a"].Members()) == 0 && time.Now().Before(end); {
-			bubble.PassAndSettle(time.Millisecond)
+			synctest.Sleep(time.Millisecond)
 		}
 		if err := e.replicas["b"].Init(t.Context()); !errors.Is(err, cluster.ErrMembership) {
 			t.Fatalf("init: %v", err)

@@ -15,7 +15,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -68,7 +67,7 @@ func TestWorkThatDoesNotEndHoldsUpNobody(t *testing.T) {
 		}
 		// Elected once more it does not begin while the old work runs.
 		elect()
-		if bubble.PassAndSettle(time.Second); leads(e.replicas["a"]) || leaderships.Load() != 1 {
+		if synctest.Sleep(time.Second); leads(e.replicas["a"]) || leaderships.Load() != 1 {
 			t.Error("two leaderships' work at once")
 		}
 		finish()

@@ -12,7 +12,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // An elected replica whose last leadership's work does not end would be a
@@ -27,12 +26,12 @@ func TestWorkThatNeverEndsStopsAnElectedReplica(t *testing.T) {
 		logs.setFailure(errors.New("no space left on device"))
 		_, _ = replica.Propose(t.Context(), register(0))
 		synctest.Wait()
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		if err := replica.Err(); err != nil {
 			t.Fatalf("without an election it stopped: %v", err)
 		}
 		logs.setFailure(nil)
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		if err := replica.Err(); !errors.Is(err, cluster.ErrWorkStuck) {
 			t.Errorf("elected, it stopped with %v", err)
 		}
@@ -126,7 +125,7 @@ func TestLeaderStartedIsFirst(t *testing.T) {
 			_, _ = replica.Propose(t.Context(), register(0))
 			unblock := logs.block()
 			logs.setFailure(nil)
-			bubble.PassAndSettle(time.Second)
+			synctest.Sleep(time.Second)
 			// Elected, and its first write hangs.
 			if _, err := replica.Propose(t.Context(), register(1)); !errors.Is(err, cluster.ErrNoLeader) {
 				t.Errorf("proposal before LeaderStarted: %v", err)
@@ -152,7 +151,7 @@ func TestLeaderWorkEndsBeforeShutdownReturns(t *testing.T) {
 		ended := false
 		replica.LeadWith(func(ctx context.Context, _ uint64) {
 			<-ctx.Done()
-			bubble.PassAndSettle(time.Second)
+			synctest.Sleep(time.Second)
 			ended = true
 		})
 		stop(t, replica)
@@ -237,7 +236,7 @@ func TestLeaderKnown(t *testing.T) {
 		_, _ = replica.Propose(t.Context(), register(0))
 		synctest.Wait()
 		lost := time.Now()
-		bubble.PassAndSettle(10 * time.Millisecond)
+		synctest.Sleep(10 * time.Millisecond)
 		known, since := replica.LeaderKnown()
 		if known || since.After(lost) || replica.Ready() {
 			t.Errorf("leader known %v since %s, lost at %s, ready %v", known, since, lost, replica.Ready())
@@ -249,7 +248,7 @@ func TestLeaderKnown(t *testing.T) {
 		if !known || !since.After(lost) {
 			t.Errorf("leader known %v since %s", known, since)
 		}
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		replica.Notify()
 		synctest.Wait()
 		if _, later := replica.LeaderKnown(); later != since {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // The leader has taken c out of Raft, and is about to bar its id, when c's request breaks.
@@ -56,7 +55,7 @@ func TestAReplicaThatIsElectedWhileItLeavesHandsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		e.form("a", "b", "c", "d")
-		bubble.PassAndSettle(time.Second)
+		synctest.Sleep(time.Second)
 		e.kill("a")
 		if err := e.replicas["b"].Leave(t.Context(), nil); err != nil { // It is the one that stands early.
 			t.Errorf("leave: %v", err)

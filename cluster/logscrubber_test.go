@@ -14,7 +14,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -177,7 +176,7 @@ func TestABadPageStopsNoReplicaThatIsNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newRotting(t)
 		e.rotPages(t, "b", "c")
-		bubble.PassAndSettle(2 * time.Minute)
+		synctest.Sleep(2 * time.Minute)
 		propose(t, e.replicas["b"], register(3))
 		if status := e.replicas["a"].Status(t.Context()); status.FailureTolerance != 0 || e.replicas["b"].Err() != nil || e.replicas["c"].Err() != nil {
 			t.Errorf("the status is %+v", status)

@@ -15,7 +15,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -31,11 +30,11 @@ func TestALoneReplicaWhoseLogIsGoneWaitsForIt(t *testing.T) {
 						t.Error("it has acknowledged a change")
 					}
 				}
-				if bubble.PassAndSettle(3 * time.Minute); replica.Err() != nil {
+				if synctest.Sleep(3 * time.Minute); replica.Err() != nil {
 					t.Fatalf("it stops with %v", replica.Err())
 				}
 				must.Succeed(t, os.Rename(path+".moved", path))
-				bubble.PassAndSettle(3 * repairTime)
+				synctest.Sleep(3 * repairTime)
 				propose(t, replica, register(2))
 			})
 		})
@@ -53,7 +52,7 @@ func TestTheStatusDoesNotBelieveAReplicaWhoseLogIsGone(t *testing.T) {
 				for _, name := range gone {
 					without("raft.db")(t, e.dirs[name])
 				}
-				bubble.PassAndSettle(repairTime + 10*time.Second)
+				synctest.Sleep(repairTime + 10*time.Second)
 				leader := e.replicas["c"].Status(t.Context()).LeaderID
 				if (leader == "") != (len(gone) == 2) {
 					t.Fatalf("c names the leader %q", leader)
@@ -142,7 +141,7 @@ func TestAFollowerKeepsNoSnapshotThatArrivedDamaged(t *testing.T) {
 		restoreOwnState(t, e.replicas["a"])
 		propose(t, e.replicas["a"], register(1))
 		eventually(t, "c gets the snapshot", sent.Load)
-		bubble.PassAndSettle(time.Second)
+		synctest.Sleep(time.Second)
 		e.kill("c")
 		e.kill("a")
 		if view := read(t, e.start("c")); !hasNode(view, 1) {
@@ -157,7 +156,7 @@ func TestAnIdleReplicaNoticesThatItsLogIsDamaged(t *testing.T) {
 		e := newEnsemble(t)
 		replica := e.start("a") // It waits for init or join.
 		must.Succeed(t, os.Truncate(filepath.Join(e.dirs["a"], "raft.db"), 0))
-		if bubble.PassAndSettle(repairTime); !errors.Is(replica.Err(), cluster.ErrStoreFailed) {
+		if synctest.Sleep(repairTime); !errors.Is(replica.Err(), cluster.ErrStoreFailed) {
 			t.Errorf("it ends with %v", replica.Err())
 		}
 	})
@@ -170,7 +169,7 @@ func TestAReplicaWhoseLogIsGoneWritesNoFileAgain(t *testing.T) {
 		start(t, options)
 		without("raft.db")(t, options.DataDir)
 		without("identity.json")(t, options.DataDir)
-		bubble.PassAndSettle(repairTime)
+		synctest.Sleep(repairTime)
 		if _, err := os.Stat(filepath.Join(options.DataDir, "identity.json")); err == nil {
 			t.Error("it has written its identity again")
 		}

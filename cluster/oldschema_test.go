@@ -9,7 +9,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestALoneReplicaRaisesAnOldSchemaNoFurtherThanThePreviousRelease(t *testing.T) {
@@ -30,7 +29,7 @@ func TestAnOldSchemaStaysUntilALostMemberOfAnOldVersionIsRemoved(t *testing.T) {
 		e := newEnsemble(t)
 		e.knownSchema = fsm.OldestServedSchema - 1
 		e.form("a", "b", "c")
-		bubble.PassAndSettle(time.Second) // All have recorded their version.
+		synctest.Sleep(time.Second) // All have recorded their version.
 		lost := e.replicas["c"].ReplicaID()
 		for _, name := range []string{"a", "b", "c"} {
 			e.kill(name)
@@ -39,7 +38,7 @@ func TestAnOldSchemaStaysUntilALostMemberOfAnOldVersionIsRemoved(t *testing.T) {
 		e.start("a")
 		e.start("b")
 		leader, follower := e.replicas[e.leader()], e.replicas[e.followers()[0]]
-		bubble.PassAndSettle(time.Second)
+		synctest.Sleep(time.Second)
 
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()

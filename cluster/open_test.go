@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // unreadableTerm is a disk that takes its time and then fails.
@@ -96,11 +95,11 @@ func TestAnUpgradeIsFollowedByASnapshot(t *testing.T) {
 		}
 		e.unite(names...)
 		e.waitVoters(names...)
-		bubble.PassAndSettle(time.Second) // Both have recorded themselves under the old schema.
+		synctest.Sleep(time.Second) // Both have recorded themselves under the old schema.
 		if _, err := e.replicas[e.leader()].FinalizeUpgrade(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		bubble.PassAndSettle(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		for _, name := range names {
 			if len(snapshotDirs(t, e.dirs[name])) == 0 {
 				t.Errorf("%s has no snapshot", name)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -30,7 +29,7 @@ func TestOutdatedReplicaKnowsThatFromItsFirstPoll(t *testing.T) {
 				e := newRepairable(t)
 				image := e.liveImage("c")
 				outdate(e)
-				bubble.PassAndSettle(recordingTime)
+				synctest.Sleep(recordingTime)
 				e.kill("c")
 				e.dirs["c"] = image
 				c := e.start("c")
@@ -39,7 +38,7 @@ func TestOutdatedReplicaKnowsThatFromItsFirstPoll(t *testing.T) {
 					if status.QuorumLost || status.Advice == nil || status.Advice.Reason != slimcppb.Reason_REASON_REPLICA_OUTDATED {
 						t.Fatalf("poll %d: the quorum is lost: %t, the advice is %v", i, status.QuorumLost, status.Advice)
 					}
-					bubble.PassAndSettle(150 * time.Millisecond)
+					synctest.Sleep(150 * time.Millisecond)
 				}
 				e.wantRepaired(e.awaitStop("c"))
 			})
@@ -52,7 +51,7 @@ func TestAdviceToRecoverEndsWhenAMemberRefusesTheReplica(t *testing.T) {
 		e := newRepairable(t)
 		image := e.liveImage("c")
 		e.wantRepaired(e.withoutIdentity("b"))
-		bubble.PassAndSettle(recordingTime)
+		synctest.Sleep(recordingTime)
 		e.killAll()
 		e.dirs["c"] = image
 		c := e.start("c")
@@ -62,11 +61,11 @@ func TestAdviceToRecoverEndsWhenAMemberRefusesTheReplica(t *testing.T) {
 			lost, ok := errors.AsType[*cluster.NoLeaderError](context.Cause(ctx))
 			return !ok || lost.QuorumLost
 		}
-		if bubble.PassAndSettle(5 * time.Second); !advisesRecovery() {
+		if synctest.Sleep(5 * time.Second); !advisesRecovery() {
 			t.Error("alone, it does not take the quorum for lost")
 		}
 		e.start("a")
-		if bubble.PassAndSettle(10 * time.Second); advisesRecovery() {
+		if synctest.Sleep(10 * time.Second); advisesRecovery() {
 			t.Error("its calls still end with a lost quorum")
 		}
 	})
@@ -82,7 +81,7 @@ func TestAdviceNamesTheVolumesIfOtherReplicasHaveTheMembersAddresses(t *testing.
 				must.Succeed(t, b.Init(t.Context()))
 			}
 			c := e.start("c")
-			bubble.PassAndSettle(5 * time.Second)
+			synctest.Sleep(5 * time.Second)
 			if advice := c.Status(t.Context()).Advice.Text(); !strings.Contains(advice, want) || strings.Contains(advice, "recover") == formsCluster {
 				t.Errorf("the advice is %q, want %q", advice, want)
 			}

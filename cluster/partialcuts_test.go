@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // The calls of c to its leader are dropped without a word, and the leader's calls to c pass.
@@ -17,10 +16,10 @@ func TestAFollowerThatCannotCallItsLeaderKnowsNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		e.form("a", "b", "c")
-		bubble.PassAndSettle(recordingTime)
+		synctest.Sleep(recordingTime)
 		c, cutAt := e.replicas["c"], time.Now()
 		thaw := e.network.freezeLink("c", "a")
-		bubble.PassAndSettle(7 * time.Second)
+		synctest.Sleep(7 * time.Second)
 		if known, since := c.LeaderKnown(); known || since.Before(cutAt.Add(-time.Second)) || since.After(cutAt.Add(time.Second)) {
 			t.Errorf("it knows a leader: %t, since %s after the cut", known, since.Sub(cutAt))
 		}
@@ -28,7 +27,7 @@ func TestAFollowerThatCannotCallItsLeaderKnowsNone(t *testing.T) {
 			t.Error("it would end the streams of nodes without sidecars")
 		}
 		thaw()
-		bubble.PassAndSettle(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		if known, _ := c.LeaderKnown(); !known {
 			t.Error("it knows no leader after the cut")
 		}
@@ -50,7 +49,7 @@ func TestTheStatusNamesTheReplicasThatCannotConnect(t *testing.T) {
 				for _, cut := range cuts {
 					e.network.separate(cut[:1], []string{cut[1:]}, true)
 				}
-				bubble.PassAndSettle(20 * time.Second)
+				synctest.Sleep(20 * time.Second)
 				for _, asked := range names {
 					status := e.replicas[asked].Status(t.Context())
 					says := func(of, other string) bool {
@@ -87,11 +86,11 @@ func TestTheStatusNamesNoPairForADeadReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		e.form("a", "b", "c")
-		bubble.PassAndSettle(recordingTime)
+		synctest.Sleep(recordingTime)
 		id := e.replicas["c"].ReplicaID()
 		e.kill("c")
 		for range 40 {
-			bubble.PassAndSettle(300 * time.Millisecond)
+			synctest.Sleep(300 * time.Millisecond)
 			if problem := memberOf(t, e.replicas["a"].Status(t.Context()), id).Problem; strings.Contains(problem, ";") {
 				t.Fatalf("the status says: %s", problem)
 			}

@@ -23,7 +23,6 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
@@ -522,7 +521,7 @@ func TestALoneReplicaDoesNotHashItsState(t *testing.T) {
 			t.Fatal(err)
 		}
 		hashed := func() bool { return len(a.Status(t.Context()).Members[0].Hashes) > 0 }
-		bubble.PassAndSettle(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		if hashed() {
 			t.Error("it has hashed its state with nobody to compare with")
 		}
@@ -544,11 +543,11 @@ func TestTheAlarmEndsWhenOneReplicaIsLeft(t *testing.T) {
 		})
 		e.unite("a", "b")
 		propose(t, a, register(42))
-		bubble.PassAndSettle(80 * time.Second) // between two comparisons
+		synctest.Sleep(80 * time.Second) // between two comparisons
 		eventually(t, "the alarm", func() bool { return a.Status(t.Context()).Alarm != "" })
 		eventually(t, "b is removed", func() bool { return a.Remove(t.Context(), "b") == nil })
 		e.kill("b")
-		bubble.PassAndSettle(2 * time.Minute)
+		synctest.Sleep(2 * time.Minute)
 		eventually(t, "the alarm ends", func() bool { return a.Status(t.Context()).Alarm == "" })
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // Whoever waits for a leader is told when none can be elected, and waits again when
@@ -23,7 +22,7 @@ func TestNobodyWaitsForALeaderWithoutAQuorum(t *testing.T) {
 		defer stop()
 		e.kill("b")
 		propose(t, a, register(1)) // two of three are enough
-		bubble.PassAndSettle(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		if err := waiting.Err(); err != nil {
 			t.Fatalf("with a quorum: %v", context.Cause(waiting))
 		}
@@ -78,7 +77,7 @@ func TestAnEndedContextProposesNothing(t *testing.T) {
 				t.Fatalf("proposal %d: %v", i, err)
 			}
 		}
-		if bubble.PassAndSettle(time.Second); leader.View().NodeCount() != 0 {
+		if synctest.Sleep(time.Second); leader.View().NodeCount() != 0 {
 			t.Error("a proposal took effect")
 		}
 	})

@@ -13,7 +13,6 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -34,14 +33,14 @@ func TestRepairSurvivesABadPageAtASecondReplica(t *testing.T) {
 					must.Value(e.repair(damaged))
 				}
 				e.rotPages(t, c.second)
-				if bubble.PassAndSettle(time.Minute); e.replicas[c.second].Err() != nil {
+				if synctest.Sleep(time.Minute); e.replicas[c.second].Err() != nil {
 					t.Fatalf("the second stops with %v", e.replicas[c.second].Err())
 				}
 				if !c.isSetAside {
 					must.Value(e.repair(damaged))
 				}
 				e.start("c")
-				bubble.PassAndSettle(time.Minute)
+				synctest.Sleep(time.Minute)
 				e.wantRepaired(e.awaitStop(c.second))
 			})
 		})
@@ -80,7 +79,7 @@ func TestOperatorsRemovalBlocksTheNameOfAHalfReplacedMember(t *testing.T) {
 				must.Succeed(t, a.Remove(t.Context(), removed))
 				delete(e.dirs, "c")
 				third := e.start("c", bound, func(o *cluster.Options) { o.Peers.Join = []string{"a:1"} })
-				if bubble.PassAndSettle(30 * time.Second); !a.View().NameDenied("c") || len(third.Members()) > 0 {
+				if synctest.Sleep(30 * time.Second); !a.View().NameDenied("c") || len(third.Members()) > 0 {
 					t.Errorf("the members are %v", a.Members())
 				}
 			})
@@ -115,7 +114,7 @@ func TestSuccessorThatIsDownForLongStaysWhileVotersAreMissing(t *testing.T) {
 		e.start("c")
 		e.join("c", "a")
 		e.kill("c")
-		if bubble.PassAndSettle(time.Minute); len(e.replicas["a"].Members()) != 3 || e.replicas["a"].Members()[2].Voter {
+		if synctest.Sleep(time.Minute); len(e.replicas["a"].Members()) != 3 || e.replicas["a"].Members()[2].Voter {
 			t.Errorf("the members are %v", e.replicas["a"].Members())
 		}
 	})

@@ -19,7 +19,6 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -113,7 +112,7 @@ func TestALeaderThatCommitsNothingConfirmsNoRepair(t *testing.T) {
 		e.waitVoters("a", "b", "c")
 		damaged := e.withoutIdentity("c")
 		cut.Store(true)
-		defer bubble.PassAndSettle(20 * time.Second)
+		defer synctest.Sleep(20 * time.Second)
 		defer cut.Store(false)
 		e.wantNotRepaired(damaged, "no leader confirms")
 	})
@@ -144,7 +143,7 @@ func TestARepairUnderTheOldIDNeedsACommitToo(t *testing.T) {
 		}
 		eventually(t, "the leader confirms", func() bool { return ask() == nil })
 		cut.Store(true)
-		defer bubble.PassAndSettle(20 * time.Second)
+		defer synctest.Sleep(20 * time.Second)
 		defer cut.Store(false)
 		if ask() == nil {
 			t.Error("the leader confirms without a commit")
@@ -184,7 +183,7 @@ func TestAReplicaThatIsFencedForItsHistoryKeepsRunning(t *testing.T) {
 		c := e.start("c", patient)
 		e.wantOnlyFenced("are lost on the other replicas")
 		must.Succeed(t, os.RemoveAll(e.dirs["c"]))
-		if bubble.PassAndSettle(time.Minute); c.Err() != nil {
+		if synctest.Sleep(time.Minute); c.Err() != nil {
 			t.Errorf("it stops with %v", c.Err())
 		}
 	})
@@ -195,7 +194,7 @@ func TestALogThatIsOutOfReachCausesNoRepair(t *testing.T) {
 		e := newRepairable(t)
 		c, log := e.replicas["c"], filepath.Join(e.dirs["c"], "raft.db")
 		must.Succeed(t, errors.Join(os.Rename(log, log+".moved"), os.Symlink(log, log))) // Each use of the path fails with ELOOP.
-		if bubble.PassAndSettle(time.Minute); c.Err() != nil || !strings.Contains(c.DiskProblem(), "raft.db cannot be reached") {
+		if synctest.Sleep(time.Minute); c.Err() != nil || !strings.Contains(c.DiskProblem(), "raft.db cannot be reached") {
 			t.Errorf("it stops with %v, and says %q", c.Err(), c.DiskProblem())
 		}
 		e.kill("c")
@@ -211,7 +210,7 @@ func TestASnapshotThatIsOutOfReachIsNotDamaged(t *testing.T) {
 		restoreOwnState(t, e.replicas["a"])
 		state := filepath.Join(newestSnapshot(t, e.dirs["a"]), "state.bin")
 		must.Succeed(t, errors.Join(os.Remove(state), os.Symlink(state, state)))
-		if bubble.PassAndSettle(repairTime); newestSnapshot(t, e.dirs["a"]) != filepath.Dir(state) {
+		if synctest.Sleep(repairTime); newestSnapshot(t, e.dirs["a"]) != filepath.Dir(state) {
 			t.Error("it has replaced the snapshot")
 		}
 		e.kill("a")

@@ -13,7 +13,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
@@ -141,11 +140,11 @@ func TestAReplicaRepairsItself(t *testing.T) {
 		"it is an image from before a removal": func(_ *testing.T, e *ensemble) stopped {
 			image := e.liveImage("c")
 			e.wantRepaired(e.withoutIdentity("b"))
-			bubble.PassAndSettle(recordingTime)
+			synctest.Sleep(recordingTime)
 			e.kill("c")
 			e.dirs["c"] = image
 			c := e.start("c")
-			if bubble.PassAndSettle(1500 * time.Millisecond); c.Status(e.tb.Context()).QuorumLost {
+			if synctest.Sleep(1500 * time.Millisecond); c.Status(e.tb.Context()).QuorumLost {
 				e.tb.Error("it takes the quorum for lost, and advises a recovery")
 			}
 			return e.awaitStop("c")
@@ -204,7 +203,7 @@ func TestARepairStaysVisibleUntilItsFolderIsDeleted(t *testing.T) {
 		}
 		before := scrape.Collect(t, c.Collectors()...)
 		must.Succeed(t, os.RemoveAll(folder))
-		if bubble.PassAndSettle(repairTime); note() != "[]" {
+		if synctest.Sleep(repairTime); note() != "[]" {
 			t.Errorf("without the folder the note is %q", note())
 		}
 		scrape.WantFall(t, "slimcp_cluster_self_repairs", before, scrape.Collect(t, c.Collectors()...))
@@ -215,7 +214,7 @@ func TestTheSuccessorOfAVoterDoesNotWaitToBeStable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const stable = 40 * time.Second // The replacement itself takes two to five polls, of 2 s each.
 		c := newSlowCluster(t, func(o *cluster.Options) { o.Peers.Autopilot.StabilizationTime = stable })
-		bubble.PassAndSettle(time.Minute) // A new leader promotes at once.
+		synctest.Sleep(time.Minute) // A new leader promotes at once.
 		began := time.Now()
 		old := c.returnEmpty("c", defaultTimings)
 		eventually(t, "the successor votes", func() bool {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -65,7 +64,7 @@ func TestAReplicaStopsWhenItsPathLeadsToAReplicasFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				e := newRepairable(t)
-				bubble.PassAndSettle(recordingTime) // A copy that lacks the last commit index counts as an older one.
+				synctest.Sleep(recordingTime) // A copy that lacks the last commit index counts as an older one.
 				files := other(t, e)
 				e.kill("b") // It needs no leader for that.
 				wantUntouched := e.replaceDir("c", files)
@@ -93,7 +92,7 @@ func TestNothingOfAReplicaReachesADirectoryThatHasReplacedItsOwn(t *testing.T) {
 			t.Errorf("a scheduled snapshot gets %v", err)
 		}
 		must.Succeed(t, c.CheckMayWrite(e.dirs["c"]+"-saved"))
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		wantUntouched()
 	})
 }
@@ -106,7 +105,7 @@ func TestAWaitingReplicaLeavesALateVolumeAlone(t *testing.T) {
 		volume := e.dirs["c"]
 		delete(e.dirs, "c")
 		e.start("c", func(o *cluster.Options) { o.Peers.Join = []string{"a:1"} })
-		bubble.PassAndSettle(8 * time.Second)
+		synctest.Sleep(8 * time.Second)
 		wantUntouched := e.replaceDir("c", volume)
 		e.awaitStop("c")
 		wantUntouched()
@@ -171,7 +170,7 @@ func TestACopyOnAnotherMembersMachineDoesNotStopTheOriginal(t *testing.T) {
 		e.start("b", func(o *cluster.Options) {
 			o.Peers.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
 		})
-		if bubble.PassAndSettle(20 * time.Second); e.replicas["c"].Err() != nil {
+		if synctest.Sleep(20 * time.Second); e.replicas["c"].Err() != nil {
 			t.Errorf("the original stops with %v", e.replicas["c"].Err())
 		}
 	})
@@ -186,7 +185,7 @@ func TestOnlyTheSuccessorOfARepairedReplicaIsInvited(t *testing.T) {
 			}
 			delete(e.dirs, "c")
 			empty := e.start("c", func(o *cluster.Options) { o.Name = name })
-			if bubble.PassAndSettle(30 * time.Second); len(empty.Members()) > 0 {
+			if synctest.Sleep(30 * time.Second); len(empty.Members()) > 0 {
 				t.Errorf("%s has joined", name)
 			}
 		})
@@ -200,7 +199,7 @@ func TestAReplicaWhoseFilesAreDeletedAndReplacedWaitsForALeader(t *testing.T) {
 		e.kill("b")
 		wantUntouched := e.replaceDir("c", other)
 		must.Succeed(t, os.RemoveAll(e.dirs["c"]+".covered"))
-		if bubble.PassAndSettle(time.Minute); c.Err() != nil {
+		if synctest.Sleep(time.Minute); c.Err() != nil {
 			t.Fatalf("without a leader it stops with %v", c.Err())
 		}
 		e.start("b")
@@ -221,7 +220,7 @@ func TestAMajorityDoesNotStopForOlderCopiesOfItsFiles(t *testing.T) {
 		for name, image := range images {
 			e.replaceDir(name, image)
 		}
-		if bubble.PassAndSettle(time.Minute); e.replicas["a"].Err() != nil || e.replicas["b"].Err() != nil {
+		if synctest.Sleep(time.Minute); e.replicas["a"].Err() != nil || e.replicas["b"].Err() != nil {
 			t.Errorf("they stop with %v and %v", e.replicas["a"].Err(), e.replicas["b"].Err())
 		}
 	})

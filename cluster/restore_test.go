@@ -21,7 +21,6 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // blockedReader sends the beginning of a file and then nothing.
@@ -328,7 +327,7 @@ func TestNoLeadershipBeginsDuringARestore(t *testing.T) {
 		replica = start(t, cluster.Options{Now: func() time.Time {
 			if strings.Contains(string(debug.Stack()), "RestoreSnapshot") { // behind the barrier
 				replica.Lead(true)
-				if bubble.PassAndSettle(time.Second); leads(replica) {
+				if synctest.Sleep(time.Second); leads(replica) {
 					t.Error("it leads in the middle of a restore")
 				}
 			}

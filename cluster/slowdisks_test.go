@@ -15,7 +15,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -136,7 +135,7 @@ func TestALeaderIsReplacedOnSlowDisks(t *testing.T) {
 					c := newSlowCluster(t)
 					c.slow(disks.slow, disks.sync)
 					stop := c.keepWriting("a")
-					bubble.PassAndSettle(8 * time.Second)
+					synctest.Sleep(8 * time.Second)
 					stop()
 					term, began := c.term("b"), time.Now()
 					end(c)
@@ -196,7 +195,7 @@ func TestALeaderStaysOnSlowDisks(t *testing.T) {
 			c := newSlowCluster(t, changes...)
 			c.slow("abc", sync)
 			term, stop := c.term("a"), c.keepWriting("b")
-			bubble.PassAndSettle(time.Minute)
+			synctest.Sleep(time.Minute)
 			terms, acknowledged = c.term("a")-term, stop()
 		})
 		return terms, acknowledged
@@ -219,7 +218,7 @@ func TestAnOperatorTransfersTheLeadershipOnSlowDisks(t *testing.T) {
 		c := newSlowCluster(t)
 		c.slow("abc", 250*time.Millisecond)
 		defer c.keepWriting("a")()
-		bubble.PassAndSettle(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		if to, err := c.replicas["a"].TransferLeadership(t.Context(), "c"); err != nil || to != c.replicas["c"].ReplicaID() {
 			t.Errorf("the transfer to c: %q, %v", to, err)
 		}
@@ -242,7 +241,7 @@ func TestAFollowerWhoseDiskHangsKeepsNoLeaderInOffice(t *testing.T) {
 		if _, err := a.Propose(ctx, register(1)); err == nil || !leads(a) || hasNode(a.View(), 1) {
 			t.Errorf("while b is busy, the change ends with %v, and a leads: %t", err, leads(a))
 		}
-		if bubble.PassAndSettle(3 * time.Second); leads(a) || b.Err() == nil {
+		if synctest.Sleep(3 * time.Second); leads(a) || b.Err() == nil {
 			t.Errorf("a leads: %t, and b has ended with %v", leads(a), b.Err())
 		}
 	})
@@ -286,11 +285,11 @@ func TestAFencedFollowerAnswersNoHeartbeatWhileBusy(t *testing.T) {
 		c.kill("c")
 		c.slow("b", 4*time.Second)
 		go func() { _, _ = c.replicas["a"].Propose(t.Context(), register(1)) }()
-		if bubble.PassAndSettle(2 * time.Second); !leads(c.replicas["a"]) {
+		if synctest.Sleep(2 * time.Second); !leads(c.replicas["a"]) {
 			t.Fatal("a does not lead while b is busy")
 		}
 		c.replicas["b"].Fence("a reason")
-		if bubble.PassAndSettle(time.Second); leads(c.replicas["a"]) {
+		if synctest.Sleep(time.Second); leads(c.replicas["a"]) {
 			t.Error("a fenced replica keeps the leader in office")
 		}
 	})
@@ -305,7 +304,7 @@ func TestTheStatusOfASlowFollower(t *testing.T) {
 			c := newSlowCluster(t)
 			c.slow("c", sync)
 			defer c.keepWriting("a")()
-			bubble.PassAndSettle(10 * time.Second)
+			synctest.Sleep(10 * time.Second)
 			status := c.replicas["b"].Status(t.Context())
 			problem, note := memberOf(t, status, c.replicas["c"].ReplicaID()).Problem, strings.Join(c.replicas["c"].Notes(), "")
 			if (note != "") != want.noted || status.FailureTolerance != want.tolerance || strings.Contains(problem, "too slow") != (want.tolerance == 0) {
@@ -325,7 +324,7 @@ func TestALeaderWhoseDiskStaysSlowHandsOver(t *testing.T) {
 			defer c.keepWriting("c")()
 			eventually(t, "c leads", func() bool { return leads(c.replicas["c"]) })
 			t.Logf("with syncs of %s after %s", sync, time.Since(began))
-			if bubble.PassAndSettle(time.Minute); c.term("c") != term+1 {
+			if synctest.Sleep(time.Minute); c.term("c") != term+1 {
 				t.Errorf("with syncs of %s: %d elections", sync, c.term("c")-term)
 			}
 		})
@@ -340,7 +339,7 @@ func TestASlowLeaderStaysIfTheMajorityNeedsIt(t *testing.T) {
 		c.slow("a", 400*time.Millisecond)
 		term := c.term("a")
 		defer c.keepWriting("b")()
-		if bubble.PassAndSettle(30 * time.Second); c.term("a") != term {
+		if synctest.Sleep(30 * time.Second); c.term("a") != term {
 			t.Errorf("%d elections", c.term("a")-term)
 		}
 	})
@@ -367,9 +366,9 @@ func TestALeaderStaysAfterAFewSlowWrites(t *testing.T) {
 		defer c.keepWriting("b")()
 		for range 5 {
 			c.slow("a", 400*time.Millisecond)
-			bubble.PassAndSettle(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 			c.slow("a", 0)
-			bubble.PassAndSettle(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 		}
 		if c.term("a") != term {
 			t.Errorf("%d elections", c.term("a")-term)
@@ -386,7 +385,7 @@ func TestTheLeadershipGoesRoundOnceAtMost(t *testing.T) {
 		for range 120 {
 			c.slow("abc", 0)
 			c.slow(c.leader(), 200*time.Millisecond)
-			bubble.PassAndSettle(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		if elections := c.term("a") - term; elections < 2 || elections > 3 {
 			t.Errorf("%d elections", elections)
@@ -398,14 +397,14 @@ func TestTheLeadershipGoesRoundOnceAtMost(t *testing.T) {
 func TestAnIdleLeaderStaysAfterTwoSlowWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t)
-		bubble.PassAndSettle(recordingTime)
+		synctest.Sleep(recordingTime)
 		term, disk := c.term("a"), c.disks["a"]
 		before := disk.appends.Load()
 		c.slow("a", 150*time.Millisecond)
 		eventually(t, "two writes have begun", func() bool { return disk.appends.Load() >= before+2 })
 		synctest.Wait()
 		c.slow("a", 0)
-		if bubble.PassAndSettle(20 * time.Second); c.term("a") != term {
+		if synctest.Sleep(20 * time.Second); c.term("a") != term {
 			t.Errorf("%d elections", c.term("a")-term)
 		}
 	})
@@ -429,7 +428,7 @@ func TestASlowLeaderTriesAnotherSuccessor(t *testing.T) {
 		c.slow("b", 20*time.Millisecond)
 		c.slow("a", 400*time.Millisecond)
 		defer c.keepWriting("c")()
-		if bubble.PassAndSettle(30 * time.Second); !leads(c.replicas["b"]) {
+		if synctest.Sleep(30 * time.Second); !leads(c.replicas["b"]) {
 			t.Errorf("%s leads", c.leader())
 		}
 	})
@@ -487,15 +486,15 @@ func TestASlowFollowerInstallsASnapshot(t *testing.T) {
 				before := sent.Load()
 				if needed {
 					e.kill("b")
-					if bubble.PassAndSettle(12 * time.Second); leads(a) {
+					if synctest.Sleep(12 * time.Second); leads(a) {
 						t.Error("c keeps a leader in office that can commit nothing")
 					}
 					disk.takes.Store(0)
-					bubble.PassAndSettle(20 * time.Second)
+					synctest.Sleep(20 * time.Second)
 					return
 				}
 				index := propose(t, a, register(9)).Index
-				if bubble.PassAndSettle(35 * time.Second); c.View().Index() < index || sent.Load() > before {
+				if synctest.Sleep(35 * time.Second); c.View().Index() < index || sent.Load() > before {
 					t.Errorf("c has applied entry %d of %d, and was sent %d more snapshots", c.View().Index(), index, sent.Load()-before)
 				}
 			})
@@ -515,7 +514,7 @@ func TestAnEarlyElectionAndATransferExtendTheirTimeout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				slow := newSlowCluster(t)
-				bubble.PassAndSettle(recordingTime)
+				synctest.Sleep(recordingTime)
 				slow.slow(c.slow, 600*time.Millisecond)
 				slow.waitApplied(propose(t, slow.replicas["a"], register(1)).Index)
 				slow.waitWritten("c")

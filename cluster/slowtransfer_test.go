@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // Transfers of the leadership that take longer than the election timeout.
@@ -47,7 +46,7 @@ func TestTransferBetweenDistantReplicas(t *testing.T) {
 		defer writers.Wait()
 		defer stop()
 		for i := range 4 {
-			bubble.PassAndSettle(70 * time.Millisecond) // so that an entry is always on its way
+			synctest.Sleep(70 * time.Millisecond) // so that an entry is always on its way
 			writers.Go(func() {
 				for ctx.Err() == nil {
 					_, _ = a.Propose(ctx, register(i))
@@ -55,7 +54,7 @@ func TestTransferBetweenDistantReplicas(t *testing.T) {
 				}
 			})
 		}
-		bubble.PassAndSettle(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 
 		if to, err := a.TransferLeadership(t.Context(), "b"); err != nil || to != b.ReplicaID() {
 			t.Errorf("the transfer to b: %q, %v", to, err)
@@ -198,7 +197,7 @@ func TestFormerLeaderDoesNotClaimToLeadAfterItsTransfer(t *testing.T) {
 			if leading, term := e.replicas[from].Leadership(); leading {
 				t.Fatalf("after transfer %d, %s still claims to lead in term %d", round, from, term)
 			}
-			bubble.PassAndSettle(200 * time.Millisecond)
+			synctest.Sleep(200 * time.Millisecond)
 			from, to = to, from
 		}
 	})
@@ -231,7 +230,7 @@ func TestRequestThatWaitsBehindATransferIsRefusedByTheFormerLeader(t *testing.T)
 				t.Errorf("%s: the first transfer: %v", name, err)
 			}
 			for _, step := range [][2]string{{"b", "a"}, {"a", "c"}} { // The refusal must have released the lock.
-				bubble.PassAndSettle(time.Second)
+				synctest.Sleep(time.Second)
 				if _, err := e.replicas[step[0]].TransferLeadership(t.Context(), step[1]); err != nil {
 					t.Errorf("%s: the later transfer to %s: %v", name, step[1], err)
 				}
@@ -247,7 +246,7 @@ func TestFormerLeaderWithASlowDiskRefusesATransferToItself(t *testing.T) {
 		former := c.replicas["a"]
 		c.slow("a", time.Second)
 		former.Raft().LeadershipTransfer()
-		bubble.PassAndSettle(700 * time.Millisecond)
+		synctest.Sleep(700 * time.Millisecond)
 		if state := former.Raft().State(); state != raft.Follower {
 			t.Fatalf("the former leader is a %v", state)
 		}

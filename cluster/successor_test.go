@@ -16,7 +16,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
@@ -68,7 +67,7 @@ func TestNoReplacementWithoutDeadServerCleanup(t *testing.T) {
 		e.unite("a", "b", "c")
 		e.waitVoters("a", "b", "c")
 		e.returnEmpty("c", off)
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		e.waitVotersOf([]string{"a", "b", "c"}, "a", "b", "c", "c")
 	})
 }
@@ -81,7 +80,7 @@ func TestOnlyNameAndAddressTogetherReplaceAMember(t *testing.T) {
 		e.form("a", "b", "c")
 		old := e.returnEmpty("c", func(o *cluster.Options) { o.Name = "other" })
 		e.start("d", func(o *cluster.Options) { o.Name, o.Peers.Join = "c", []string{"a:1"} })
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		if members := e.replicas["a"].Members(); len(members) != 5 || e.replicas["a"].View().ReplicaRemoved(old) {
 			t.Errorf("members: %v", members)
 		}
@@ -111,7 +110,7 @@ func TestAMemberIsReplacedOnlyWhenNobodyReachesItAndItsSuccessorAnswers(t *testi
 		e.transfer("a")
 		stays := func(when string) {
 			t.Helper()
-			if bubble.PassAndSettle(30 * time.Second); len(a.Members()) != 4 || a.View().ReplicaRemoved(old) {
+			if synctest.Sleep(30 * time.Second); len(a.Members()) != 4 || a.View().ReplicaRemoved(old) {
 				t.Fatalf("%s: the members are %v", when, a.Members())
 			}
 		}
@@ -135,7 +134,7 @@ func TestNoReplacementWithoutAHealthyQuorum(t *testing.T) {
 		e.transfer("a")
 		e.replicas["b"].Distrust("its state differs")
 		old := e.returnEmpty("c")
-		bubble.PassAndSettle(30 * time.Second)
+		synctest.Sleep(30 * time.Second)
 		if a := e.replicas["a"]; len(a.Members()) != 4 || a.View().ReplicaRemoved(old) {
 			t.Errorf("members: %v", a.Members())
 		}
@@ -151,11 +150,11 @@ func TestNamesakeAtAnotherAddressDoesNotAllowARemovedName(t *testing.T) {
 		}
 		e.unite("a", "b", "c")
 		e.waitVotersOf([]string{"a", "b", "c"}, "a", "twin", "twin")
-		bubble.PassAndSettle(5 * time.Second) // Each records its address.
+		synctest.Sleep(5 * time.Second) // Each records its address.
 		if err := a.Remove(t.Context(), e.replicas["c"].ReplicaID()); err != nil {
 			t.Fatal(err)
 		}
-		if bubble.PassAndSettle(15 * time.Second); !a.View().NameDenied("twin") {
+		if synctest.Sleep(15 * time.Second); !a.View().NameDenied("twin") {
 			t.Error("the name is allowed, and no operator has said so")
 		}
 	})
@@ -207,7 +206,7 @@ func TestAFencedOnlyMemberDoesNotElectItself(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := e.start("a")
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		if a.Raft().CurrentTerm() != term || a.Err() != nil || a.Fenced() != "a test" {
 			t.Errorf("term %d after %d; error %v; fenced for %q", a.Raft().CurrentTerm(), term, a.Err(), a.Fenced())
 		}
@@ -228,7 +227,7 @@ func TestADistrustedStateIsRestoredOnlyByForce(t *testing.T) {
 		if _, err := e.replicas["a"].RestoreSnapshot(t.Context(), saved(), false, keepNothing); !errors.Is(err, fsm.ErrSnapshot) || !strings.Contains(err.Error(), "--force") {
 			t.Errorf("without force: %v", err)
 		}
-		bubble.PassAndSettle(time.Second) // The leader begins its work again.
+		synctest.Sleep(time.Second) // The leader begins its work again.
 		if info, err := e.replicas["a"].RestoreSnapshot(t.Context(), saved(), true, keepNothing); err != nil || info.Distrusted != "" {
 			t.Errorf("with force: %+v, %v", info, err)
 		}
@@ -244,11 +243,11 @@ func TestARemovedMemberIsNotItsOwnSuccessor(t *testing.T) {
 			e.form("a", "b", "c", "d", "e")
 			e.transfer("a")
 			defer e.network.freeze("e")()
-			bubble.PassAndSettle(delay)
+			synctest.Sleep(delay)
 			if err := e.replicas["a"].Remove(t.Context(), "d"); err != nil {
 				t.Fatal(err)
 			}
-			bubble.PassAndSettle(5 * time.Second)
+			synctest.Sleep(5 * time.Second)
 			if !e.replicas["a"].View().NameDenied("d") {
 				t.Errorf("removed after %v: the name is allowed again", delay)
 			}

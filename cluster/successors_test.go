@@ -5,8 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // The logs are equal, and the slow replica comes first.
@@ -15,7 +13,7 @@ func TestATransferPrefersAFastDisk(t *testing.T) {
 		c := newSlowCluster(t)
 		c.slow("b", 200*time.Millisecond)
 		c.waitApplied(propose(t, c.replicas["a"], register(1)).Index)
-		bubble.PassAndSettle(time.Second)
+		synctest.Sleep(time.Second)
 		if to, err := c.replicas["a"].TransferLeadership(t.Context(), ""); err != nil || to != c.replicas["c"].ReplicaID() {
 			t.Errorf("the leadership went to %q: %v", to, err)
 		}
@@ -29,7 +27,7 @@ func TestATransferPrefersAVoterThatReachesAll(t *testing.T) {
 		e.form("a", "b", "c", "d")
 		e.transfer("a")
 		e.network.separate("b", []string{"c"}, true)
-		bubble.PassAndSettle(30 * time.Second)
+		synctest.Sleep(30 * time.Second)
 		if to, err := e.replicas["a"].TransferLeadership(t.Context(), ""); err != nil || to != e.replicas["d"].ReplicaID() {
 			t.Errorf("the leadership went to %q: %v", to, err)
 		}
@@ -41,11 +39,11 @@ func TestASlowLeaderStaysIfTheOthersAreCutApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSlowCluster(t)
 		c.network.separate("b", []string{"c"}, true)
-		bubble.PassAndSettle(30 * time.Second)
+		synctest.Sleep(30 * time.Second)
 		c.slow("a", 300*time.Millisecond)
 		term := c.term("a")
 		defer c.keepWriting("b")()
-		if bubble.PassAndSettle(30 * time.Second); c.term("a") != term {
+		if synctest.Sleep(30 * time.Second); c.term("a") != term {
 			t.Errorf("%d elections", c.term("a")-term)
 		}
 	})

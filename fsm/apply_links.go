@@ -216,7 +216,7 @@ func (a *applier) markLinkExhausted(old *Link) Result {
 // moved link, until a link of the pair is up.
 func (a *applier) inheritLinkState(created, former *Link) *Link {
 	moving := former.MovedFrom != "" && former.Status != LinkApplied
-	avoided := former.Avoided && a.hasWitnessSchema() && a.avoidsAfterFailedDial(former)
+	avoided := former.Avoided && a.hasSiblingSchema() && a.avoidsAfterFailedDial(former)
 	if created == nil || !former.Exhausted && !avoided && !moving && former.Losses.Count == 0 {
 		return created
 	}
@@ -431,7 +431,7 @@ func (a *applier) moveUnconnectedLinks(node *Node, hung []string) {
 		switch {
 		case link.SourceNode != node.ID || link.Status == LinkApplied:
 		case !link.Live():
-			if a.hasWitnessSchema() && !link.Gone && slices.Contains(hung, link.ID) { // A hung dial goes on after its link is deleted.
+			if a.hasSiblingSchema() && !link.Gone && slices.Contains(hung, link.ID) { // A hung dial goes on after its link is deleted.
 				a.changeLink(link, func(l *Link) { l.HungAt = a.index() })
 			}
 		case a.hasFlowSchema() && slices.Contains(hung, link.ID):

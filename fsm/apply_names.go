@@ -77,7 +77,7 @@ func (a *applier) addAnnouncer(name Name, node *Node, epoch uint64, replay bool)
 	}
 	a.tombstones.delete(&Tombstone{Name: name, Announcer: Announcer{NodeID: node.ID}})
 	for range a.tombstonesOf(name) { // A tombstone means that the node may still have a route to a former announcer of the name.
-		replay = replay || a.hasWitnessSchema()
+		replay = replay || a.hasSiblingSchema()
 		break
 	}
 	a.appendAnnouncer(name, Announcer{NodeID: node.ID, Group: node.Group, First: a.position, Epoch: epoch, SaidAt: a.index(), Replayed: replay})

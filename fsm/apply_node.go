@@ -48,11 +48,11 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 		PeerAddress:  command.GetPeerAddress(),
 		Resumed:      resumed,
 		RegisteredAt: a.now(),
-		HasSidecar:   command.GetHeld() && a.hasWitnessSchema(),
-		Continued:    command.GetContinued() && a.hasWitnessSchema(),
+		HasSidecar:   command.GetHeld() && a.hasSiblingSchema(),
+		Continued:    command.GetContinued() && a.hasSiblingSchema(),
 		LinkKey:      command.GetLinkKey() && a.meta.ActiveSchema >= linkKeySchema,
 	}
-	if a.hasWitnessSchema() {
+	if a.hasSiblingSchema() {
 		session.Credential = command.GetCredential()
 	}
 	node, detailsBefore := a.openSession(command, session)
@@ -286,7 +286,7 @@ func (a *applier) applyNodeReconciled(command *slimcppb.NodeReconciled) Result {
 		node.StaleLinks = slices.Sorted(slices.Values(stale[:min(len(stale), MaxFailures)]))
 		a.markLinksTested(old, command.GetTestedLinks())
 	}
-	if a.hasWitnessSchema() {
+	if a.hasSiblingSchema() {
 		node.Wait = routeWaitFromProto(command.GetWait())
 	}
 	a.nodes.set(&node) // these fields are in no index, so setNode is not needed

@@ -26,7 +26,7 @@ var (
 // setFleetConfig replaces the fleet configuration. If a replica has submitted it from its configuration
 // file, that file's fingerprint is stored with the replica (protocol T1, T2).
 func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
-	if read := command.GetIfIndex(); a.hasWitnessSchema() && read != 0 && read != a.meta.FleetRevision {
+	if read := command.GetIfIndex(); a.hasSiblingSchema() && read != 0 && read != a.meta.FleetRevision {
 		return Result{Err: ErrFleetChanged}
 	}
 	if err := a.validateTemplateOutput(command.GetConfig(), command.GetRendered()); err != nil {

@@ -21,7 +21,7 @@ func (t *tables) Avoidable(a, b string) bool {
 // only link has no detour, but avoiding it sends the callers of a service in that spoke to other
 // instances (protocol N10, N11).
 func (t *tables) avoidsAfterFailedDial(link *Link) bool {
-	return t.Avoidable(link.SourceGroup, link.DestGroup) || t.hasWitnessSchema() && t.services.len() > 0
+	return t.Avoidable(link.SourceGroup, link.DestGroup) || t.hasSiblingSchema() && t.services.len() > 0
 }
 
 // startsAvoided reports whether paths avoid a new link of two groups until it is up. A link that

@@ -51,5 +51,5 @@ func (t *tables) allAnnouncersAway(announcers []Announcer) bool {
 // L5).
 func (t *tables) SpeaksForSource(link *Link, nodeID string) bool {
 	source, ok := t.Node(link.SourceNode)
-	return t.hasWitnessSchema() && link.Status == LinkApplied && link.DestNode == nodeID && ok && (!source.Connected() || source.Silent)
+	return t.hasSiblingSchema() && link.Status == LinkApplied && link.DestNode == nodeID && ok && (!source.Connected() || source.Silent)
 }

@@ -12,9 +12,9 @@ func awayCommand(id string, last SessionName) *slimcppb.Command {
 	return &slimcppb.Command{Term: testTerm, Payload: &slimcppb.Command_MarkAway{MarkAway: away}}
 }
 
-// witnessed is linked under witnessSchema.
-func witnessed(t tester, groups string, segments ...string) *sites {
-	return newSites(t, witnessSchema, strings.Split(groups, ""), linked(t, groups, segments...).segments...)
+// linkedInSchema6 is linked under siblingSchema.
+func linkedInSchema6(t tester, groups string, segments ...string) *sites {
+	return newSites(t, siblingSchema, strings.Split(groups, ""), linked(t, groups, segments...).segments...)
 }
 
 func (s *sites) leave(group string) {
@@ -38,7 +38,7 @@ func (s *sites) wantRevised(group string) {
 }
 
 func TestAnInstanceThatIsAwayServesOnlyCallersWithoutAnother(t *testing.T) {
-	s := witnessed(t, "abcd", "ab bc cd")
+	s := linkedInSchema6(t, "abcd", "ab bc cd")
 	s.setRules(false, &slimcppb.NameRule{Match: "org/*/*", Nearest: true})
 	s.start("a")
 	s.leave("a")
@@ -59,7 +59,7 @@ func TestAnInstanceThatIsAwayServesOnlyCallersWithoutAnother(t *testing.T) {
 }
 
 func TestAGroupIsNearWhileOneOfItsInstancesIsNotAway(t *testing.T) {
-	s := witnessed(t, "ab", "ab")
+	s := linkedInSchema6(t, "ab", "ab")
 	s.setRules(false, &slimcppb.NameRule{Match: "org/*/*", Nearest: true})
 	s.start("ab")
 	sibling := s.register("a", "sibling")
@@ -72,7 +72,7 @@ func TestAGroupIsNearWhileOneOfItsInstancesIsNotAway(t *testing.T) {
 }
 
 func TestOnlyThePresentAbsenceIsMarked(t *testing.T) {
-	s := witnessed(t, "ab", "ab")
+	s := linkedInSchema6(t, "ab", "ab")
 	s.refuse(awayCommand("a/n", s.sessions["a"]), ErrStale)
 	s.lose(s.sessions["a"])
 	s.refuse(awayCommand("a/n", s.sessions["b"]), ErrStale)

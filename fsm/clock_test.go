@@ -41,7 +41,7 @@ func wasAhead(t *testing.T, schema uint32) *history {
 }
 
 func TestTimesRecoverFromAClockThatWasAhead(t *testing.T) {
-	h := wasAhead(t, witnessSchema)
+	h := wasAhead(t, siblingSchema)
 	h.must(setBackCommand(0))
 	equal(t, "clock", h.view().Clock(), h.clock)
 	if _, err := InspectSnapshot(bytes.NewReader(snapshotBytes(t, h.store))); err != nil {
@@ -78,7 +78,7 @@ func TestTheClockGoesBackOnlyFromSchema6(t *testing.T) {
 }
 
 func TestASnapshotOfAClockThatWasAheadIsRestored(t *testing.T) {
-	for _, schema := range []uint32{flowSchema, witnessSchema} {
+	for _, schema := range []uint32{flowSchema, siblingSchema} {
 		ahead := wasAhead(t, schema)
 		file := snapshotBytes(t, ahead.store)
 		if info, _ := ahead.rewrite(file, RestoreOptions{Now: ahead.clock}); info.Clock.Year() != 2036 {
@@ -96,7 +96,7 @@ func TestASnapshotOfAClockThatWasAheadIsRestored(t *testing.T) {
 }
 
 func TestNothingLastsForYearsAfterTheClockWentBack(t *testing.T) {
-	h := wasAhead(t, witnessSchema)
+	h := wasAhead(t, siblingSchema)
 	future := timeToProto(h.view().Clock().Add(time.Hour))
 	h.store.state.invitations = []*slimcppb.Invitation{{Id: "1", State: invitationOpen, ExpiresUnixNanos: future}}
 	h.store.state.secrets.set(&Secret{Group: "a", Old: &slimcppb.GroupSecret{UntilUnixNanos: future}})
@@ -109,7 +109,7 @@ func TestNothingLastsForYearsAfterTheClockWentBack(t *testing.T) {
 }
 
 func TestMemoryLimitsNamesAndTakesNoneAway(t *testing.T) {
-	h := newHistoryOf(t, witnessSchema)
+	h := newHistoryOf(t, siblingSchema)
 	a := h.register("a", "n1")
 	h.must(nameLimitCommand(5))
 	h.must(announceCommand(a, 1, announcing(manyNames(0, 8)...)...))
@@ -136,7 +136,7 @@ func TestAnUndamagedSnapshotOfANewerSchemaIsKnownAsSuch(t *testing.T) {
 }
 
 func TestNamesThatMemoryKeptOutAreReadWhenThereIsCapacity(t *testing.T) {
-	h := newHistoryOf(t, witnessSchema)
+	h := newHistoryOf(t, siblingSchema)
 	h.must(nameLimitCommand(5))
 	h.announce(h.register("a", "n1"), manyNames(0, 8)...)
 	changes := h.changesOf(func() { h.must(nameLimitCommand(6)) })
@@ -144,7 +144,7 @@ func TestNamesThatMemoryKeptOutAreReadWhenThereIsCapacity(t *testing.T) {
 }
 
 func TestReachOfNamesGrowsWithTheGroups(t *testing.T) {
-	h := newHistoryOf(t, witnessSchema)
+	h := newHistoryOf(t, siblingSchema)
 	h.must(mesh())
 	h.announce(h.register("a", "n1"), manyNames(0, 100)...)
 	alone := h.view().ReachOfNames()
@@ -156,7 +156,7 @@ func TestReachOfNamesGrowsWithTheGroups(t *testing.T) {
 
 // The limit of a new cluster was made for no names. Without a limit, the leader makes one for those that there are.
 func TestRestoredNamesKeepTheirCapacity(t *testing.T) {
-	h := newHistoryOf(t, witnessSchema)
+	h := newHistoryOf(t, siblingSchema)
 	h.must(nameLimitCommand(5))
 	roomy := &slimcppb.NameLimit{Capacity: 5, Allowed: 11, Floor: 11}
 	for _, c := range []struct {

@@ -19,7 +19,7 @@ import (
 // more tolerant value wins, since the network between them is as slow as its slower end.
 func (t *tables) ConnectionSettings(group, peer string) *slimcppb.EnforcedConnection {
 	fleet := t.fleet.GetEnforcedConnection()
-	if len(t.fleet.GetGroupConnections()) == 0 || !t.hasWitnessSchema() {
+	if len(t.fleet.GetGroupConnections()) == 0 || !t.hasSiblingSchema() {
 		return fleet
 	}
 	fleet = cmp.Or(fleet, &slimcppb.EnforcedConnection{})

@@ -7,7 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
 
-// From schema 6 (witnessSchema) on, no application session is routed to an instance whose return path
+// From schema 6 (siblingSchema) on, no application session is routed to an instance whose return path
 // is blocked, a dead end (protocol N10). That makes the routes of an instance depend on the service's
 // other instances, and on which groups may call it. This file finds the cases in which that can happen,
 // so that all other changes of the state stay cheap.
@@ -15,7 +15,7 @@ import (
 // mayHaveDeadEnd reports whether a service has instances in different groups, and a caller may reach an
 // instance that has no path back to it.
 func (t *tables) mayHaveDeadEnd(s *service) bool {
-	if !t.hasWitnessSchema() || len(s.locations) < 2 || t.blocked.Len() == 0 {
+	if !t.hasSiblingSchema() || len(s.locations) < 2 || t.blocked.Len() == 0 {
 		return false
 	}
 	// The result is cached for each graph: it is needed for every route, and computing it visits all
@@ -44,7 +44,7 @@ func (s *service) anyGroup(test func(group string) bool) bool {
 func (t *tables) callerMayCauseDeadEnd(graph *topology.Graph, group string) bool {
 	// Only graphs with several segments or a guard are checked here. With a single segment, KeepsPaths
 	// already reports that such a group changes paths.
-	servicesMayDetour := t.hasWitnessSchema() && t.services.len() > 0 && t.blocked.Len() > 0
+	servicesMayDetour := t.hasSiblingSchema() && t.services.len() > 0 && t.blocked.Len() > 0
 	return servicesMayDetour && graph.HasBorders() && graph.ReachesFar(group)
 }
 
@@ -55,12 +55,12 @@ func (v *View) Reaches(from, to string) bool { return v.graph.Reaches(from, to) 
 // HasSeveralSegments reports whether a message can leave the segment in which it began.
 func (v *View) HasSeveralSegments() bool { return v.graph.SegmentCount() > 1 }
 
-// SparedCaller explains missing routes to the names of a class. If routes to them were removed because
+// CallerWithoutReturnPath explains missing routes to the names of a class. If routes to them were removed because
 // their instances have no path back to some calling group, it returns that group. Otherwise it returns
 // "".
-func (v *View) SparedCaller(class Class) string {
+func (v *View) CallerWithoutReturnPath(class Class) string {
 	if layout := class.layout(v.graph); layout != nil {
-		return layout.Spared[class.groups.Value()]
+		return layout.UnanswerableCaller[class.groups.Value()]
 	}
 	return ""
 }

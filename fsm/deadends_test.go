@@ -21,7 +21,7 @@ func (s *sites) cut(a, b string) {
 func TestATenantThatLostOneHubIsServedByTheOther(t *testing.T) {
 	for _, hubs := range []string{"ab", "ba"} {
 		lost, other := hubs[:1], hubs[1:]
-		s := witnessed(t, "abce", "ca cb", "ea eb")
+		s := linkedInSchema6(t, "abce", "ca cb", "ea eb")
 		s.start("ab")
 		s.want(other, lost+"c c"+other+" e"+other)
 		s.cut("e", lost)
@@ -33,14 +33,14 @@ func TestATenantThatLostOneHubIsServedByTheOther(t *testing.T) {
 
 // The name may be that of clients, whose replies take these routes.
 func TestANameOfAHubAndATenantKeepsItsRoutes(t *testing.T) {
-	s := witnessed(t, "abh", "ah", "bh")
+	s := linkedInSchema6(t, "abh", "ah", "bh")
 	s.start("ah")
 	s.want("a", "ha")
 	s.want("h", "ah bh")
 }
 
 func TestNoRouteGoesUnlessThatMendsACallersSessions(t *testing.T) {
-	s := witnessed(t, "abce", "ca cb", "ea eb")
+	s := linkedInSchema6(t, "abce", "ca cb", "ea eb")
 	s.start("abc") // b would still pass e's sessions on to c
 	s.cut("e", "a")
 	s.want("a", "bc ca eb")
@@ -51,15 +51,15 @@ func TestDeadEndsCloseWhenTheUpgradeIsFinalized(t *testing.T) {
 	s.start("ab")
 	s.cut("e", "a")
 	s.want("a", "bc ca eb")
-	s.must(&slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: &slimcppb.RecordReplica{ReplicaId: "cp-1", Schema: witnessSchema}}})
-	s.must(&slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: witnessSchema}}})
+	s.must(&slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: &slimcppb.RecordReplica{ReplicaId: "cp-1", Schema: siblingSchema}}})
+	s.must(&slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: siblingSchema}}})
 	s.want("a", "ca")
 	s.wantRevised("a")
 }
 
 // The other instances keep their routes to each other: they may be callers that need replies.
 func TestAnInstanceBehindABlockedPairDrawsNoSessions(t *testing.T) {
-	s := witnessed(t, "abcde", "ab bc cd de")
+	s := linkedInSchema6(t, "abcde", "ab bc cd de")
 	s.start("abd")
 	s.cut("d", "c")
 	s.want("a", "ba cb")
@@ -69,7 +69,7 @@ func TestAnInstanceBehindABlockedPairDrawsNoSessions(t *testing.T) {
 }
 
 func TestACallerWithoutAnotherInstanceKeepsItsBlockedPaths(t *testing.T) {
-	s := witnessed(t, "abcd", "ab bc cd")
+	s := linkedInSchema6(t, "abcd", "ab bc cd")
 	s.start("ab")
 	s.cut("c", "b")
 	s.want("a", "ba cb dc")
@@ -77,7 +77,7 @@ func TestACallerWithoutAnotherInstanceKeepsItsBlockedPaths(t *testing.T) {
 }
 
 func TestAChannelKeepsItsRoutesAcrossSegments(t *testing.T) {
-	s := witnessed(t, "abh", "ah", "bh")
+	s := linkedInSchema6(t, "abh", "ah", "bh")
 	s.announce(s.sessions["a"], instanceIn("a"))
 	s.announce(s.sessions["h"], instanceIn("a"))
 	s.start("h")
@@ -85,7 +85,7 @@ func TestAChannelKeepsItsRoutesAcrossSegments(t *testing.T) {
 }
 
 func TestFurtherTenantsAndTheirInstancesMoveNothing(t *testing.T) {
-	s := newSites(t, witnessSchema, []string{"a", "b", "h"}, linksSegment("of-$group", [2]string{"h", "$group"}))
+	s := newSites(t, siblingSchema, []string{"a", "b", "h"}, linksSegment("of-$group", [2]string{"h", "$group"}))
 	s.start("ab")
 	record, _ := s.view().NameRecord(instanceIn("a"))
 	equal(t, "the revision of the first instance", s.view().NameRevision(record), record.Revision)
@@ -103,7 +103,7 @@ func TestNoRouteMovesWithoutANewRevision(t *testing.T) {
 		if rapid.Bool().Draw(t, "tenants") {
 			d.segments = []*slimcppb.Segment{linksSegment("of-$group", [2]string{d.groups[0], "$group"})}
 		}
-		s := newSites(t, witnessSchema, d.groups, d.segments...)
+		s := newSites(t, siblingSchema, d.groups, d.segments...)
 		for range 12 {
 			group := rapid.SampledFrom(d.groups).Draw(t, "group")
 			before, index := s.hops(), s.view().Index()

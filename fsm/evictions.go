@@ -131,7 +131,7 @@ func (a *applier) expelEvictedNodes() {
 // groupsLosingSecret returns the groups that would lose their last secret if the fleet configuration
 // changed from before to after. It returns none if registration_auth changes, since that evicts nobody.
 func (t *tables) groupsLosingSecret(before, after *slimcppb.FleetConfig) (groups []string) {
-	if !t.hasWitnessSchema() || authOf(before) != SharedSecret || authOf(after) != SharedSecret {
+	if !t.hasSiblingSchema() || authOf(before) != SharedSecret || authOf(after) != SharedSecret {
 		return nil
 	}
 	kept := map[string]bool{}
@@ -166,7 +166,7 @@ func (a *applier) updateSecretEvictions(before *slimcppb.FleetConfig) {
 
 // evictUntilSecret records the eviction of a group that has lost its last secret.
 func (a *applier) evictUntilSecret(group string) {
-	if a.hasWitnessSchema() && !a.evictions.has(Eviction{Group: group}) {
+	if a.hasSiblingSchema() && !a.evictions.has(Eviction{Group: group}) {
 		a.evictions.set(Eviction{Group: group, UntilSecret: true, At: a.now()})
 		a.countEviction(group)
 	}

@@ -76,7 +76,7 @@ func (t *tables) Invitation(id string) *slimcppb.Invitation {
 func (t *tables) MayInvite(group string, replace bool) error {
 	eviction, evicted := t.Eviction(group, "")
 	switch _, hasSecret := t.Secret(group); {
-	case !t.hasWitnessSchema():
+	case !t.hasSiblingSchema():
 		return ErrInactiveSchema
 	case authOf(t.fleet) != SharedSecret:
 		return fmt.Errorf("%w needs topology.registration_auth of type %s, and it is %s", ErrInvitation, SharedSecret, authOf(t.fleet))

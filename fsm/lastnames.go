@@ -16,7 +16,7 @@ type LastNames struct {
 func ServiceOf(name Name) string { return name.C0 + "/" + name.C1 + "/" + name.C2 }
 
 func (a *applier) summarizeLastNames(nodeID string) (last LastNames) {
-	if !a.hasWitnessSchema() {
+	if !a.hasSiblingSchema() {
 		return last
 	}
 	for name := range a.NamesOf(nodeID) {
@@ -28,7 +28,7 @@ func (a *applier) summarizeLastNames(nodeID string) (last LastNames) {
 }
 
 func (v *validator) validateLastNames(node *Node) {
-	if last := node.LastNames; len(last.Services) > min(maxLastServices, int(last.Count)) || last.Count > 0 && (!v.hasWitnessSchema() || node.State == NodePresent) {
+	if last := node.LastNames; len(last.Services) > min(maxLastServices, int(last.Count)) || last.Count > 0 && (!v.hasSiblingSchema() || node.State == NodePresent) {
 		v.addProblem("node %q cannot have departed with %d names under schema %d", node.ID, last.Count, v.meta.ActiveSchema)
 	}
 }

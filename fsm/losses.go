@@ -34,7 +34,7 @@ func (l Losses) Unstable(now time.Time) bool {
 // re-evaluates the previous loss, and replaces it if a node was at fault. However often b1 restarts,
 // the count stays at one. It also stays at one in a rollout, where each loss has another source.
 func (a *applier) withLossRecorded(old *Link) *Link {
-	if !a.hasWitnessSchema() || old.Status != LinkApplied {
+	if !a.hasSiblingSchema() || old.Status != LinkApplied {
 		return old
 	}
 	if source, ok := a.Node(old.SourceNode); ok && source.SharesID() {

@@ -56,7 +56,7 @@ func TestServiceIsLostWithItsLastNode(t *testing.T) {
 }
 
 func TestLostServicesAreBoundedAndNeedTheirSchema(t *testing.T) {
-	for schema, want := range map[uint32]int{witnessSchema: 0, SchemaVersion: maxLostServices} {
+	for schema, want := range map[uint32]int{siblingSchema: 0, SchemaVersion: maxLostServices} {
 		h := newHistoryOf(t, schema)
 		own, other := h.register("a", "n"), h.register("b", "n")
 		for i := range 100 { // Those that run elsewhere come first, and must not use up the room.

@@ -171,7 +171,7 @@ func (a *applier) appendAnnouncer(name Name, announcer Announcer) {
 func (a *applier) dropAnnouncer(record *NameRecord, at int) {
 	a.namesOfNode.delete(nodeNameKey{node: record.Announcers[at].NodeID, name: record.Name})
 	left := slices.Delete(slices.Clone(record.Announcers), at, at+1)
-	if len(left) == 1 && a.hasWitnessSchema() { // The remaining node will withdraw the name when its route to the removed announcer ends. Replayed has that withdrawal verified first.
+	if len(left) == 1 && a.hasSiblingSchema() { // The remaining node will withdraw the name when its route to the removed announcer ends. Replayed has that withdrawal verified first.
 		left[0].Replayed = true
 	}
 	a.setAnnouncers(record.Name, left)

@@ -29,6 +29,6 @@ func TrimPinSuffix(component string) string {
 	return component
 }
 
-// SpareID is the instance id of a spare route: a plain route that a node has for a moment, so that a
+// TemporaryID is the instance id of a temporary route: a plain route that a node has for a moment, so that a
 // pinned route is not the first of its service. It is no valid UUID, and none of SLIM's reserved ids.
-var SpareID = [16]byte([]byte("slim-cp: spare\x00\x00"))
+var TemporaryID = [16]byte([]byte("slim-cp: spare\x00\x00"))

@@ -263,7 +263,7 @@ func (f *fleet) drawTopology(t *rapid.T) *slimcppb.Command {
 		func() *slimcppb.Command { return topologyCommand() },
 		func() *slimcppb.Command {
 			command := mesh()
-			command.Schema, command.GetSetFleetConfig().Config.GroupConnections = witnessSchema, slowGroups("a", "hub")
+			command.Schema, command.GetSetFleetConfig().Config.GroupConnections = siblingSchema, slowGroups("a", "hub")
 			return command
 		},
 		func() *slimcppb.Command {
@@ -356,7 +356,7 @@ func (f *fleet) drawAudit(t *rapid.T) *slimcppb.Command {
 
 func (f *fleet) drawMembership(t *rapid.T, group, node string) *slimcppb.Command {
 	kinds := 4
-	if f.view().hasWitnessSchema() {
+	if f.view().hasSiblingSchema() {
 		kinds = 11
 	}
 	switch rapid.IntRange(0, kinds).Draw(t, "membership") {

@@ -52,7 +52,7 @@ func FormerUsers(before, after *Link) (ids []string) {
 // markReleasing sets Node.Releasing on the nodes that can no longer route over a changed link, if they
 // have a sibling. The sibling then waits until they have deleted their routes.
 func (a *applier) markReleasing(before, after *Link) {
-	if !a.hasWitnessSchema() {
+	if !a.hasSiblingSchema() {
 		return
 	}
 	for _, id := range FormerUsers(before, after) {

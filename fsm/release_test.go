@@ -36,7 +36,7 @@ func TestFormerUsers(t *testing.T) {
 }
 
 func TestNodeWithASiblingIsReleasingUntilTheLeaderHasSeenItsLastLoss(t *testing.T) {
-	h := newHistoryOf(t, witnessSchema)
+	h := newHistoryOf(t, siblingSchema)
 	h.must(mesh())
 	h.register("b", "n")
 	h.register("a", "n1")

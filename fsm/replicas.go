@@ -86,8 +86,8 @@ func (t *tables) ActiveSchema() uint32 { return t.meta.ActiveSchema }
 // hasFlowSchema reports whether the cluster runs schema 5 (flowSchema) or a later one.
 func (t *tables) hasFlowSchema() bool { return t.meta.ActiveSchema >= flowSchema }
 
-// hasWitnessSchema reports whether the cluster runs schema 6 (witnessSchema) or a later one.
-func (t *tables) hasWitnessSchema() bool { return t.meta.ActiveSchema >= witnessSchema }
+// hasSiblingSchema reports whether the cluster runs schema 6 (siblingSchema) or a later one.
+func (t *tables) hasSiblingSchema() bool { return t.meta.ActiveSchema >= siblingSchema }
 
 // recordReplica stores what a replica reports about itself when it starts.
 func (a *applier) recordReplica(command *slimcppb.RecordReplica) Result {
@@ -244,7 +244,7 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 		// refused the upgrade.
 		return Result{Err: schemaError("cluster", schema, a.knownSchema)}
 	}
-	hadFlowSchema, hadWitnessSchema, hadGuardSchema, hadTransitSchema := a.hasFlowSchema(), a.hasWitnessSchema(), a.hasGuardSchema(), a.hasTransitSchema()
+	hadFlowSchema, hadSiblingSchema, hadGuardSchema, hadTransitSchema := a.hasFlowSchema(), a.hasSiblingSchema(), a.hasGuardSchema(), a.hasTransitSchema()
 	rememberedSecrets := a.RemembersSecrets()
 	a.meta.ActiveSchema = schema
 	if a.RemembersSecrets() != rememberedSecrets {
@@ -256,7 +256,7 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 		a.invalidatePaths()
 		a.onNameRulesChanged()
 	}
-	if a.hasWitnessSchema() != hadWitnessSchema {
+	if a.hasSiblingSchema() != hadSiblingSchema {
 		a.bumpTreesRevision() // from this schema on, callers are not routed to instances that have no path back
 	}
 	if a.hasGuardSchema() != hadGuardSchema {

@@ -80,9 +80,9 @@ const diagnosisSchema = 7
 // their links with mTLS.
 const linkKeySchema = 7
 
-// witnessSchema is the first schema in which the state records which nodes must delete old routes
+// siblingSchema is the first schema in which the state records which nodes must delete old routes
 // before their siblings take them over, and the missing or stale routes between siblings.
-const witnessSchema = 6
+const siblingSchema = 6
 
 // flowSchema is the first schema in which paths prefer links that are up, and in which the state
 // records test dials, dials in which a node hangs, and outdated routes that a node cannot delete.

@@ -19,7 +19,7 @@ func siblingFaultsCommand(id string, names int) *slimcppb.Command {
 }
 
 func TestSiblingFaultsLastUntilTheyAreEndedOrTheNodeDeparts(t *testing.T) {
-	h := newHistoryOf(t, witnessSchema)
+	h := newHistoryOf(t, siblingSchema)
 	first := h.register("a", "1")
 	h.must(siblingFaultsCommand("a/1", 2))
 	want := h.node("a/1").SiblingFaults
@@ -43,7 +43,7 @@ func TestSiblingFaultsLastUntilTheyAreEndedOrTheNodeDeparts(t *testing.T) {
 }
 
 func TestSiblingFaultsThatAreRefused(t *testing.T) {
-	h := newHistoryOf(t, witnessSchema)
+	h := newHistoryOf(t, siblingSchema)
 	h.register("a", "1")
 	h.refuse(siblingFaultsCommand("a/1", MaxFaultyRoutes+1), ErrInvalid)
 	h.refuse(siblingFaultsCommand("a/9", 1), ErrUnknownNode)

@@ -73,7 +73,7 @@ func (h *history) goldenSites() {
 	config.Secrets[0].Old = letterSecret("from-file", "o")
 	set := configCommand(config, "cp-1")
 	rendered, _ := NewRenderedSegments(config.GetTopology().GetSegmentsTemplate(), h.view().TemplateGroups(), h.view().Rendered().GetSegments())
-	set.Schema, set.GetSetFleetConfig().Rendered = witnessSchema, rendered
+	set.Schema, set.GetSetFleetConfig().Rendered = siblingSchema, rendered
 	h.must(set)
 	h.must(setSecretCommand("a", "n", time.Hour))
 	register := registerCommand(h.sessionName(), "a", "proven", "")

@@ -143,12 +143,12 @@ func (d *routeDriver) sendDeltasOrFullState(work slot.Work, c routeChanges, hand
 	d.mirror.RecordPinnedSets(c.pinnedSets)
 	if len(c.pins) == 0 && (c.asFullState || d.needsFullStateForDeadPeer(c)) {
 		view := d.l.view()
-		spares := pins.Spares(view, d.mirror, c.pinsAtNodeWithPeers(), slices.Concat(c.deletes, c.routesToRepin))
-		if !d.acquireFullStateQuota(work, min(d.fullStateAndAnswerBytes(c)+d.spareStatesBytes(c, spares), resync.MemoryBudget(view))) {
+		temporaries := pins.TemporaryRoutes(view, d.mirror, c.pinsAtNodeWithPeers(), slices.Concat(c.deletes, c.routesToRepin))
+		if !d.acquireFullStateQuota(work, min(d.fullStateAndAnswerBytes(c)+d.temporaryStatesBytes(c, temporaries), resync.MemoryBudget(view))) {
 			d.batch.MarkAllDirty() // Nothing was sent, but the batch may already count these names as done.
 			return slot.Idle()
 		}
-		states = d.encodeStepStates(view, c, spares)
+		states = d.encodeStepStates(view, c, temporaries)
 	}
 	d.withdrawnInFlight, d.mirror.UnansweredRoutes = nil, slices.Concat(c.deletes, c.sets, c.pins, c.routesToRepin)
 	if !states.canBeSent() {
@@ -160,16 +160,16 @@ func (d *routeDriver) sendDeltasOrFullState(work slot.Work, c routeChanges, hand
 // encodeStepStates encodes the full states of a step, and records its pins in the mirror. Nothing more is
 // needed to pin an installed route: in a full state the node deletes before it sets, which is the order
 // that its peers need.
-func (d *routeDriver) encodeStepStates(view *fsm.View, c routeChanges, spares []mirror.Key) stepStates {
-	states := stepStates{spareCount: len(spares)}
+func (d *routeDriver) encodeStepStates(view *fsm.View, c routeChanges, temporaries []mirror.Key) stepStates {
+	states := stepStates{temporaryCount: len(temporaries)}
 	markPinned(d.mirror, d.pinsAt(view).LikelyPinned(c.deletes))
-	if len(spares) > 0 {
-		states.addSpares = d.encodeFullState(keepEveryLink, nil, spares)
+	if len(temporaries) > 0 {
+		states.addTemporaries = d.encodeFullState(keepEveryLink, nil, temporaries)
 	}
 	markPinned(d.mirror, c.routesToRepin)
-	states.change = d.encodeFullState(keepEveryLink, c.deletes, slices.Concat(c.sets, spares))
-	if len(spares) > 0 {
-		states.deleteSpares = d.encodeFullState(keepEveryLink, c.deletes, c.sets)
+	states.change = d.encodeFullState(keepEveryLink, c.deletes, slices.Concat(c.sets, temporaries))
+	if len(temporaries) > 0 {
+		states.deleteTemporaries = d.encodeFullState(keepEveryLink, c.deletes, c.sets)
 	}
 	return states
 }
@@ -179,7 +179,7 @@ func keepEveryLink(string, *mirror.Link) bool { return true }
 func (d *routeDriver) sendAsDeltas(c routeChanges, handle func(*routeAnswers) slot.Next) slot.Next {
 	var calls []slot.Call
 	var answers routeAnswers
-	spares := pins.Spares(d.l.view(), d.mirror, c.pinsAtNodeWithPeers(), c.deletes)
+	temporaries := pins.TemporaryRoutes(d.l.view(), d.mirror, c.pinsAtNodeWithPeers(), c.deletes)
 	if len(c.deletes) > 0 {
 		deletion := d.routeCall(push.RoutesToDelete, c.deletes, c.refusableDeletes)
 		calls = append(calls, slot.Call{Call: deletion, Handle: slot.StoreIn(&answers.deletions)})
@@ -190,7 +190,7 @@ func (d *routeDriver) sendAsDeltas(c routeChanges, handle func(*routeAnswers) sl
 	calls = append(calls, pinCalls(d.mirror, c.pins, answers.addPin)...)
 	calls = append(calls, repinCalls(d.mirror, c.routesToRepin, answers.addPin)...)
 	sent := time.Now()
-	return d.sendRequest(slot.Request{Calls: d.withSpareDeltas(calls, spares), RoutesToSet: c.sets, Then: func() slot.Next {
+	return d.sendRequest(slot.Request{Calls: d.withTemporaryDeltas(calls, temporaries), RoutesToSet: c.sets, Then: func() slot.Next {
 		if time.Since(sent) >= deadPeerWait {
 			d.noDeadPeerAtIndex = 0 // The slow answer suggests that a sibling has died since that index.
 		}

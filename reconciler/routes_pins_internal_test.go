@@ -26,12 +26,12 @@ func otherInstance(route mirror.Key) mirror.Key {
 	return mirror.Key{LinkID: route.LinkID, Name: name.Key()}
 }
 
-func TestOnlyARouteThatIsSureToStayReplacesASpareRoute(t *testing.T) {
+func TestOnlyARouteThatIsSureToStayReplacesATemporaryRoute(t *testing.T) {
 	withSource(t, func(t *testing.T, d *driver, view *fsm.View, link *fsm.Link) {
 		installed := installPinned(d, link)
 		want := func(count int, when string, removed ...mirror.Key) {
-			if spares := pins.Spares(view, d.mirror, []mirror.Key{otherInstance(installed)}, removed); len(spares) != count {
-				t.Errorf("if the other route %s, the spare routes are %v", when, spares)
+			if temporaries := pins.TemporaryRoutes(view, d.mirror, []mirror.Key{otherInstance(installed)}, removed); len(temporaries) != count {
+				t.Errorf("if the other route %s, the temporary routes are %v", when, temporaries)
 			}
 		}
 		want(0, "stays")

@@ -14,7 +14,6 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/sidecar"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestSidecarReturnsAtOnceOnlyAfterAStreamThatLasted(t *testing.T) {
@@ -46,7 +45,7 @@ func TestSidecarReturnsAtOnceOnlyAfterAStreamThatLasted(t *testing.T) {
 		replica, _ := r.accept()
 		for life, pauses := range map[time.Duration]bool{time.Millisecond: true, 2 * time.Second: false} {
 			attach(replica, node)
-			bubble.PassAndSettle(life)
+			synctest.Sleep(life)
 			cut := time.Now()
 			_ = within(t, connections).Close()
 			if replica, _ = r.accept(); time.Now().After(cut) != pauses {

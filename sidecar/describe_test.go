@@ -72,7 +72,7 @@ func TestSiteDescribesItself(t *testing.T) {
 		expectFindings(t, r.Describe(t.Context()), "has not answered")
 
 		kill()
-		if bubble.PassAndSettle(5 * time.Second); !strings.Contains(r.Describe(t.Context()).GetLastError().GetCause(), "crashed or hung") {
+		if synctest.Sleep(5 * time.Second); !strings.Contains(r.Describe(t.Context()).GetLastError().GetCause(), "crashed or hung") {
 			t.Errorf("the site is %v", r.Describe(t.Context()))
 		}
 	})
@@ -143,7 +143,7 @@ func TestRegistrationRepeatsACleanStopUntilAReplicaHasServedTheNode(t *testing.T
 				synctest.Wait()
 			}
 			kill()
-			bubble.PassAndSettle(5 * time.Second)
+			synctest.Sleep(5 * time.Second)
 		}
 		run(false, false, true) // The cluster knows nothing of this run.
 		run(false, true, true)
@@ -160,9 +160,9 @@ func TestAnswerLongBeforeTheEndMakesNoCleanStop(t *testing.T) {
 		node, kill := r.connect(&controllerpb.RegisterNodeRequest{})
 		go r.ExpectNodeRestart()
 		answerList(node)
-		bubble.PassAndSettle(5 * time.Minute)
+		synctest.Sleep(5 * time.Minute)
 		kill()
-		bubble.PassAndSettle(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		if last := r.Describe(t.Context()).GetLastError(); !strings.Contains(last.GetCause(), "crashed or hung") {
 			t.Errorf("the last error is %v", last)
 		}

@@ -21,7 +21,6 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/sidecar"
 	"github.com/slim-cp/slim-cp/southbound/note"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // limit is how long a sidecar bears silence on a line without delay.
@@ -128,7 +127,7 @@ func (r *movingRig) expectProbe(after time.Duration) *end {
 
 func (r *movingRig) expectNoProbe(during time.Duration) {
 	r.t.Helper()
-	if bubble.PassAndSettle(during); len(r.streams) > 0 {
+	if synctest.Sleep(during); len(r.streams) > 0 {
 		r.t.Fatalf("the sidecar has probed %d times", len(r.streams))
 	}
 }
@@ -199,7 +198,7 @@ func TestSidecarStaysIfItsReplicaSpeaksBeforeTheProbeIsAnswered(t *testing.T) {
 
 func TestProbesThatHangAreBounded(t *testing.T) {
 	withHeartbeats(t, beating(), func(t *testing.T, r *movingRig) {
-		if bubble.PassAndSettle(limit + 14*time.Second); len(r.streams) != 6 {
+		if synctest.Sleep(limit + 14*time.Second); len(r.streams) != 6 {
 			t.Errorf("%d probes are under way", len(r.streams))
 		}
 	})
@@ -237,7 +236,7 @@ func TestLimitGrowsWithTheRoundTripUpToABound(t *testing.T) {
 	}
 	withHeartbeats(t, beating(), func(_ *testing.T, r *movingRig) {
 		r.beat(&slimcppb.Beat{RoundTripMs: 4000})
-		bubble.PassAndSettle(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		r.beat(&slimcppb.Beat{})
 		r.expectProbe(limit)
 	})
@@ -260,7 +259,7 @@ func TestWindowUpdatesOfAProxyAreNoLife(t *testing.T) {
 	withHeartbeats(t, beating(), func(t *testing.T, r *movingRig) {
 		for range 8 {
 			r.announce(1000)
-			bubble.PassAndSettle(limit / 7)
+			synctest.Sleep(limit / 7)
 		}
 		if len(r.streams) == 0 {
 			t.Error("the sidecar does not probe")

@@ -9,6 +9,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -18,7 +19,6 @@ import (
 	"github.com/slim-cp/slim-cp/sidecar/links"
 	"github.com/slim-cp/slim-cp/southbound/linkkey"
 	"github.com/slim-cp/slim-cp/southbound/note"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
@@ -49,7 +49,7 @@ func TestSidecarRegistersAgainOnceTheClusterListsItsNewSecret(t *testing.T) {
 		for want, known := range []string{"first", "second"} {
 			list.OwnKeys = append(list.OwnKeys, keyOf("a", known).Public())
 			replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Neighbours: list}))
-			if bubble.PassAndSettle(5 * time.Second); len(r.streams) != want {
+			if synctest.Sleep(5 * time.Second); len(r.streams) != want {
 				t.Fatalf("the list with the %s secret leads to %d new streams, want %d", known, len(r.streams), want)
 			}
 		}

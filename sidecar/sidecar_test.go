@@ -22,7 +22,6 @@ import (
 	"github.com/slim-cp/slim-cp/sidecar"
 	"github.com/slim-cp/slim-cp/sidecar/links"
 	"github.com/slim-cp/slim-cp/southbound/note"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // The tests of this file speak for the node and for the replica, in fake time.
@@ -216,7 +215,7 @@ func TestSilentReplicaIsLeft(t *testing.T) {
 		endsAfter(replica, 15*time.Second)
 		replica, _ = r.accept()
 		attach(replica, node)
-		bubble.PassAndSettle(50 * time.Second)
+		synctest.Sleep(50 * time.Second)
 		replica.send(&message{Payload: &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{}}})
 		endsAfter(replica, time.Minute)
 	})
@@ -241,7 +240,7 @@ func TestSidecarRegistersAgainOnceItHasTheSecretThatTheTermsName(t *testing.T) {
 		attach(replica, node)
 		for want, secret := range []string{"third", "second"} {
 			replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Terms: &slimcppb.HoldTerms{NewSecret: secret}}))
-			if bubble.PassAndSettle(5 * time.Second); len(r.streams) != want {
+			if synctest.Sleep(5 * time.Second); len(r.streams) != want {
 				t.Fatalf("the terms with the %s secret lead to %d new streams, want %d", secret, len(r.streams), want)
 			}
 		}
@@ -306,7 +305,7 @@ func TestSecondNodeWaitsForTheEndOfTheFirst(t *testing.T) {
 		replica, _ := r.accept()
 		attach(replica, first)
 		r.connect(&controllerpb.RegisterNodeRequest{NodeId: "second"})
-		if bubble.PassAndSettle(30 * time.Second); len(r.streams) > 0 || !r.Status().Attached {
+		if synctest.Sleep(30 * time.Second); len(r.streams) > 0 || !r.Status().Attached {
 			t.Fatalf("there are %d further streams, and the sidecar is %+v", len(r.streams), r.Status())
 		}
 		kill()
@@ -325,7 +324,7 @@ func TestFrozenNodeIsReportedAsGone(t *testing.T) {
 		if began, m := time.Now(), replica.next(); !note.Of(m.GetAck()).GetNodeGone() || time.Since(began) > 15*time.Second {
 			t.Errorf("after %v the replica is told %v", time.Since(began), m)
 		}
-		if bubble.PassAndSettle(5 * time.Second); r.Status().NodesEnded != 1 {
+		if synctest.Sleep(5 * time.Second); r.Status().NodesEnded != 1 {
 			t.Errorf("the status is %+v", r.Status())
 		}
 	})
@@ -390,7 +389,7 @@ func TestCommandsWaitWhileTheNodeWithdrawsTheNamesOfALink(t *testing.T) {
 		// Other notices do not prolong a run, and a command waits even if it sets no route.
 		deletion := &message{Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{RoutesToDelete: foreign}}}
 		notify(&controllerpb.ConfigurationCommand{RoutesToDelete: foreign})
-		bubble.PassAndSettle(60 * time.Millisecond)
+		synctest.Sleep(60 * time.Millisecond)
 		notify(&controllerpb.ConfigurationCommand{RoutesToSet: own})
 		expectDelay("a deletion after an announcement", deletion, 40*time.Millisecond)
 	})

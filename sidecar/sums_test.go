@@ -3,6 +3,7 @@ package sidecar_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -12,7 +13,6 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
 	"github.com/slim-cp/slim-cp/southbound/note"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 var (
@@ -57,7 +57,7 @@ func TestSumsFollowASignOfLifeEachSecond(t *testing.T) {
 	withAttached(t, func(t *testing.T, replica, node *end) {
 		askRoutes(replica, node, "list", withDigest)
 		for i := 1; i <= 50; i++ {
-			bubble.PassAndSettle(100 * time.Millisecond)
+			synctest.Sleep(100 * time.Millisecond)
 			node.send(routeChunk("list", i == 50))
 		}
 		var chunk *controllerpb.RouteListResponse

@@ -3,12 +3,12 @@ package sidecar_test
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/note"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestTrafficIsReportedWhenItChangesToAReplicaThatTakesIt(t *testing.T) {
@@ -22,7 +22,7 @@ func TestTrafficIsReportedWhenItChangesToAReplicaThatTakesIt(t *testing.T) {
 		expect := func(when string, want ...uint64) {
 			t.Helper()
 			var got []uint64
-			for bubble.PassAndSettle(7 * time.Second); len(replica.received) > 0; {
+			for synctest.Sleep(7 * time.Second); len(replica.received) > 0; {
 				if report := note.OfSidecarAck(replica.next().GetAck()).GetTraffic(); report != nil {
 					got = append(got, note.TrafficOf(report, "a").GetSent().GetMessages())
 				}
@@ -38,7 +38,7 @@ func TestTrafficIsReportedWhenItChangesToAReplicaThatTakesIt(t *testing.T) {
 		expect("while nothing changes")
 		for range 11 { // The replica must not seem silent.
 			replica.send(note.NewAckMessage(&slimcppb.SidecarNote{}))
-			bubble.PassAndSettle(5 * time.Second)
+			synctest.Sleep(5 * time.Second)
 		}
 		expect("after a minute", 1)
 		count(2)

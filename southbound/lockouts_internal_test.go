@@ -100,7 +100,7 @@ func (c *refusingCluster) lockoutOf(node string) *slimcppb.Lockout {
 // wantAtMost fails the test if the three replicas together have caused more than the given numbers.
 func (c *refusingCluster) wantAtMost(t *testing.T, events, entries, records, logLines int) {
 	t.Helper()
-	bubble.PassAndSettle(time.Minute)
+	synctest.Sleep(time.Minute)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	gotEvents, gotLines := len(c.history.Recent()), int(c.logLines.Load())
@@ -180,7 +180,7 @@ func TestRetryingStrangersHideNoNodeOfTheFleet(t *testing.T) {
 
 		bubble.Pass(time.Hour) // The strangers have stopped.
 		_ = c.stream("late", 0).recordRefusal(auth.ErrBadMAC)
-		if bubble.PassAndSettle(time.Second); c.lockoutOf("late") == nil {
+		if synctest.Sleep(time.Second); c.lockoutOf("late") == nil {
 			t.Error("old lockouts keep a new one out")
 		}
 	})
@@ -195,7 +195,7 @@ func TestRetryingStrangersHideNoNewSite(t *testing.T) {
 		for i := range 250 {
 			_ = c.stream(fmt.Sprint(i), i).recordRefusal(auth.ErrBadMAC)
 		}
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		for _, node := range []struct {
 			group, name string
 			isListed    bool
@@ -203,7 +203,7 @@ func TestRetryingStrangersHideNoNewSite(t *testing.T) {
 			st := c.stream(node.name, 0)
 			st.registration.nodeID, st.registration.credentials.Group = fsm.NodeID(node.group, node.name), node.group
 			_ = st.recordRefusal(auth.ErrBadMAC)
-			bubble.PassAndSettle(time.Minute)
+			synctest.Sleep(time.Minute)
 			if lockout := c.store.View().Lockouts(time.Now()).Of(st.registration.nodeID, ""); (lockout != nil) != node.isListed {
 				t.Errorf("the lockout of %s is %v", st.registration.nodeID, lockout)
 			}
@@ -231,13 +231,13 @@ func TestRefusalDoesNotInheritTheRetriesOfAWait(t *testing.T) {
 	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
 		for range attemptsToShowRetries {
 			c.stream("old", 0).reportUndecided(errUndecided)
-			bubble.PassAndSettle(2 * time.Second)
+			synctest.Sleep(2 * time.Second)
 		}
 		if lockout := c.lockoutOf("old"); !lockout.GetRetries() {
 			t.Fatalf("the wait is recorded as %v", lockout)
 		}
 		c.stream("old", 0).reportRefusal("registration refused", errDenied)
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		if lockout := c.lockoutOf("old"); lockout.GetHeldBack() || lockout.GetRetries() {
 			t.Errorf("the refusal is recorded as %v", lockout)
 		}
@@ -252,7 +252,7 @@ func TestLockoutKeepsTheRetriesThatAnotherReplicaHasSeen(t *testing.T) {
 		}
 		bubble.Pass(fsm.LockoutRenewal)
 		_ = c.stream("n", 1).recordRefusal(auth.ErrBadMAC)
-		bubble.PassAndSettle(time.Second)
+		synctest.Sleep(time.Second)
 		if lockout := c.lockoutOf("n"); !lockout.GetRetries() || time.Since(time.Unix(0, lockout.GetUnixNanos())) > time.Second {
 			t.Errorf("the renewed lockout is %v", lockout)
 		}
@@ -266,7 +266,7 @@ func TestLockoutFollowsARecurringReasonAfterAMinute(t *testing.T) {
 			for range rounds {
 				for _, reason := range reasons {
 					_ = c.stream("n", 0).recordRefusal(reason)
-					bubble.PassAndSettle(time.Second)
+					synctest.Sleep(time.Second)
 				}
 			}
 			return c.lockoutOf("n").GetReason()
@@ -286,14 +286,14 @@ func TestRepeatedRefusalReplacesAnUndecidedLockoutAtOnce(t *testing.T) {
 		c.leaderless.Store(true)
 		_ = c.stream("n", 0).recordRefusal(auth.ErrBadMAC)
 		c.stream("n", 0).reportUndecided(auth.ErrBadMAC)
-		bubble.PassAndSettle(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		c.leaderless.Store(false)
-		bubble.PassAndSettle(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		if lockout := c.lockoutOf("n"); lockout.GetCode() != codeUndecided {
 			t.Fatalf("the wait is recorded as %v", lockout)
 		}
 		_ = c.stream("n", 0).recordRefusal(auth.ErrBadMAC)
-		bubble.PassAndSettle(time.Second)
+		synctest.Sleep(time.Second)
 		if lockout := c.lockoutOf("n"); lockout.GetHeldBack() {
 			t.Errorf("the refusal is recorded as %v", lockout)
 		}
@@ -304,7 +304,7 @@ func TestWaitingNodesDoNotDisplaceEachOthersLockouts(t *testing.T) {
 	withRefusingCluster(t, func(t *testing.T, c *refusingCluster) {
 		wait := func(node string) {
 			c.stream(node, 0).reportLockout(lockoutCause{isDelay: true, code: string(fsm.LimitGroups)}, "a node waits")
-			bubble.PassAndSettle(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		for i := 0; !c.store.View().Lockouts(time.Now()).IsFull(); i++ {
 			wait(fmt.Sprint(i))
@@ -323,9 +323,9 @@ func TestLockoutsOfOneReplicaCostABoundedNumberOfEntries(t *testing.T) {
 		before := c.store.View().Index()
 		for i := range nodes {
 			_ = c.stream(fmt.Sprint(i), 0).recordRefusal(auth.ErrBadMAC)
-			bubble.PassAndSettle(time.Second)
+			synctest.Sleep(time.Second)
 		}
-		bubble.PassAndSettle(lockoutInterval)
+		synctest.Sleep(lockoutInterval)
 		view, limit := c.store.View(), uint64(lockoutBurst+nodes*time.Second/lockoutInterval+2)
 		if entries, lockouts := view.Index()-before, len(view.Lockouts(time.Now())); entries > limit || lockouts != nodes {
 			t.Errorf("%d entries have %d lockouts, want at most %d with %d", entries, lockouts, limit, nodes)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -189,7 +190,7 @@ func TestEvictedSidecarWaitsUntilItCanBeVerified(t *testing.T) {
 	runWith(t, southbound.Options{Authenticator: judge}, func(t *testing.T, r *rig) {
 		r.evict("a", "")
 		n := r.withSidecar(secretOfA)
-		bubble.PassAndSettle(time.Second)
+		synctest.Sleep(time.Second)
 		if len(n.ended) > 0 {
 			t.Fatal("the sidecar is refused before it can be verified")
 		}

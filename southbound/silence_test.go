@@ -9,7 +9,6 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // A node is silent when it has said nothing about a request for long; each part of a
@@ -22,19 +21,19 @@ func TestSilenceCountsFromTheLastSignOfLife(t *testing.T) {
 		list.ListConnections, list.Silent = true, func() { said <- struct{}{} }
 		answers := r.call(list)
 		request := n.next()
-		bubble.PassAndSettle(southbound.SilentAfter - time.Second)
+		synctest.Sleep(southbound.SilentAfter - time.Second)
 		n.send(connectionList(request.GetMessageId(), false))
-		bubble.PassAndSettle(southbound.SilentAfter - 2*time.Second)
+		synctest.Sleep(southbound.SilentAfter - 2*time.Second)
 		if len(said) > 0 {
 			t.Error("silent although it sent a part of its list")
 		}
-		bubble.PassAndSettle(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		if len(said) != 1 {
 			t.Errorf("told %d times after %s without a word", len(said), southbound.SilentAfter)
 		}
 		n.send(connectionList(request.GetMessageId(), true))
 		<-answers
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		if len(said) != 1 {
 			t.Error("silent although it answered")
 		}

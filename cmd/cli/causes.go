@@ -19,7 +19,7 @@ const maxFindingLines = 26
 // remaining cause in one line. The worst causes come first, so their remedies get the available lines
 // first. If all is true, there is no limit on lines.
 func causeLines(causes []*slimcppb.Cause, all bool) (lines []string) {
-	spare, summarised := maxFindingLines-len(causes), false
+	freeLines, summarised := maxFindingLines-len(causes), false
 	for _, cause := range slices.SortedStableFunc(slices.Values(causes), compareCauses) {
 		findings, count := cause.GetFindings(), int(cause.GetCount())
 		style := findingStyle{asWarnings: cause.GetWarning(), showDetails: all}
@@ -29,15 +29,15 @@ func causeLines(causes []*slimcppb.Cause, all bool) (lines []string) {
 			more := fmt.Sprintf("and %d more; --%s narrows the list", left, groupFlag)
 			own = append(own, style.headline(&slimcppb.Finding{Reason: cause.GetReason(), Cause: more}))
 		case all, len(findings) == 0:
-		case left > 0 || len(own)-1 > spare:
+		case left > 0 || len(own)-1 > freeLines:
 			first := proto.CloneOf(findings[0])
 			if count > 1 {
 				first.Cause = fmt.Sprintf("%d like this: %s", count, first.GetCause())
 			}
 			own, summarised = style.lines([]*slimcppb.Finding{first}), true
-			own = own[:min(len(own), max(spare, 0)+1)]
+			own = own[:min(len(own), max(freeLines, 0)+1)]
 		}
-		spare -= len(own) - 1
+		freeLines -= len(own) - 1
 		lines = append(lines, own...)
 	}
 	if summarised {

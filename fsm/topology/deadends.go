@@ -43,7 +43,7 @@ func (g *Graph) avoidDeadEnds(service Service, groups []string, all []instancePa
 	if !g.HasBorders() {
 		return nil // with one segment and no guard, every remaining path also works in reverse
 	}
-	onwards, spared, repairs := nextPeersOf(groups, all), map[string]string{}, 0
+	onwards, unanswerable, repairs := nextPeersOf(groups, all), map[string]string{}, 0
 	for _, caller := range service.callers(anyNextHops(onwards)) {
 		answers := func(group string) bool { return slices.Contains(groups, group) && g.Reaches(group, caller) }
 		cutOff := func(group string) bool {
@@ -63,7 +63,7 @@ func (g *Graph) avoidDeadEnds(service Service, groups []string, all []instancePa
 		if !slices.ContainsFunc(Servers(after, caller), func(end string) bool { return !answers(end) }) {
 			for i, goal := range groups {
 				if len(tried[i][goal]) < len(all[i][goal]) {
-					all[i], spared[goal] = tried[i], caller
+					all[i], unanswerable[goal] = tried[i], caller
 				}
 			}
 			onwards = after
@@ -72,7 +72,7 @@ func (g *Graph) avoidDeadEnds(service Service, groups []string, all []instancePa
 			break
 		}
 	}
-	return spared
+	return unanswerable
 }
 
 // dropBlockedPaths removes a caller's path to an instance if it passes a link that does not work (a

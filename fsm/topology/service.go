@@ -57,9 +57,9 @@ type Layout struct {
 	forests map[string]*Forest // by the list of announcing groups, joined into one string
 	// Root is the root of the tree that the instances share, or "" if each has its own tree.
 	Root string
-	// Spared maps the group of an instance to a calling group that it has no path back to, if routes to
+	// UnanswerableCaller maps the group of an instance to a calling group that it has no path back to, if routes to
 	// the instance were removed so that this caller does not reach it.
-	Spared map[string]string
+	UnanswerableCaller map[string]string
 }
 
 // Forest returns the forest of the instances that these groups announce.
@@ -118,7 +118,7 @@ func (g *Graph) buildLayout(service Service) *Layout {
 	// Routes to instances that cannot reply are kept if several groups announce one instance: the name
 	// may be a channel, which needs every route.
 	if service.Replies && !service.Nearest && !slices.ContainsFunc(sites, func(site []string) bool { return len(site) > 1 }) {
-		layout.Spared = g.avoidDeadEnds(service, groups, chosen)
+		layout.UnanswerableCaller = g.avoidDeadEnds(service, groups, chosen)
 	}
 	for i, site := range service.Sites {
 		paths := instancePaths{}

@@ -3,6 +3,7 @@ package simulator
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -17,7 +18,7 @@ func (cp *stub) waitForStream() (waited time.Duration) {
 		if waited > time.Minute {
 			cp.t.Fatal("the node opens no further stream")
 		}
-		bubble.PassAndSettle(step)
+		synctest.Sleep(step)
 	}
 	return waited
 }
@@ -53,7 +54,7 @@ func TestRetryingNodeStartsWithoutItsControlPlane(t *testing.T) {
 	inBubble(t, func(cp *stub, network *Network) {
 		cp.set(func(cp *stub) { cp.reset = true })
 		node := cp.start(network, NodeOptions{ID: "node-1", Group: "a", Retries: DefaultRetries})
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		cp.set(func(cp *stub) { cp.reset = false })
 		cp.waitForStream()
 		if cp.latest().accept(); node.Phase() != Registered {

@@ -221,7 +221,7 @@ func (c *checker) checkOmittedRoute(record *fsm.NameRecord, group string) *Findi
 		return nil
 	}
 	why := "first messages of sessions would circle"
-	if caller := c.view.SparedCaller(class); caller != "" {
+	if caller := c.view.CallerWithoutReturnPath(class); caller != "" {
 		why = fmt.Sprintf("sessions from group %s would come there, and get no reply until a link between the two can be used", caller)
 	}
 	return newFinding(slimcppb.Reason_REASON_NO_PATH, nameSubject(record.Name), "group %s has no route to %v in %s, since %s", group, record.Name, groupsText(groups), why).
@@ -235,7 +235,7 @@ func (c *checker) hasRoute(class fsm.Class, group string) bool {
 }
 
 func (c *checker) mayOmitRoutes(class fsm.Class) bool {
-	return c.view.SparedCaller(class) != "" || c.view.SharedRoot(class) != ""
+	return c.view.CallerWithoutReturnPath(class) != "" || c.view.SharedRoot(class) != ""
 }
 
 // isPathBlocked reports whether groups, the groups that announce a name, has exactly one element, and

@@ -16,7 +16,6 @@ import (
 	"github.com/slim-cp/slim-cp/internal/config"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/server/backup/snapshottest"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 )
 
@@ -37,7 +36,7 @@ func TestOperatorsChangesAreUploadedWithinAMinute(t *testing.T) {
 		u.after(t, 5*time.Minute, 2, "")
 		for range 9 { // changes that do not pause
 			u.cluster.addSegment()
-			bubble.PassAndSettle(6 * time.Second)
+			synctest.Sleep(6 * time.Second)
 		}
 		u.after(t, 0, 3, "")
 	})
@@ -80,7 +79,7 @@ func (d *scheduledDir) start(t *testing.T) (stop func()) {
 // after lets time pass, and returns the files. The last one must have the present settings.
 func (d *scheduledDir) after(t *testing.T, pause time.Duration, count int) []string {
 	t.Helper()
-	bubble.PassAndSettle(pause)
+	synctest.Sleep(pause)
 	files := must.Value(filepath.Glob(d.path + "/slim-cp-*.snapshot"))
 	if len(files) != count || must.Value(snapshotfile.Inspect(files[count-1])).Settings != d.View().SettingsHash() {
 		t.Fatalf("the files are %q, want %d with the settings in the last", files, count)
@@ -134,7 +133,7 @@ func TestAFailedSaveIsRepeated(t *testing.T) {
 		"after a change": (*scheduledDir).addSegment,
 		"at the interval": func(d *scheduledDir) {
 			d.RegisterNode()
-			bubble.PassAndSettle(time.Hour)
+			synctest.Sleep(time.Hour)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -144,7 +143,7 @@ func TestAFailedSaveIsRepeated(t *testing.T) {
 				d.after(t, 2*time.Minute, 1)
 				d.isDamaged.Store(true)
 				makeDue(d)
-				bubble.PassAndSettle(20 * time.Minute)
+				synctest.Sleep(20 * time.Minute)
 				if failures := d.schedule.failures.Load(); !d.schedule.Status().GetFailing() || failures < 20 || failures > 25 {
 					t.Errorf("%d attempts have failed in 20 minutes, and the status is %v", failures, d.schedule.Status())
 				}

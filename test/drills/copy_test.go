@@ -29,7 +29,7 @@ func copyHub(l *lab) {
 	copied.sidecar = &machine{host: host, name: "copy-sidecar", args: l.argsOfCopy(hub, hub.sidecar.args)}
 	l.startNodes(copied)
 	isNamed := func() bool {
-		out, _ := l.ask(l.witness, "status", "--strict", "-o", "wide") // The exit code repeats the verdict.
+		out, _ := l.ask(l.asked, "status", "--strict", "-o", "wide") // The exit code repeats the verdict.
 		return strings.Contains(out, "two processes with one id: "+hub.id())
 	}
 	if !poll(10*time.Second, isNamed) {

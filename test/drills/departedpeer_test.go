@@ -28,7 +28,7 @@ func TestTrafficLostToADepartedPeerIsReportedAfterAnElection(t *testing.T) {
 	l.traffic.apps = append(l.traffic.apps, &app{Process: l.startApp(remaining, "caller", "call:agent")})
 	began := time.Now()
 	isReported := poll(setupTime, func() bool {
-		status, err := l.ask(l.witness, "status", "--strict", "-o", "wide")
+		status, err := l.ask(l.asked, "status", "--strict", "-o", "wide")
 		return err != nil && strings.Contains(status, "SIBLING_ROUTES")
 	})
 	if l.traffic.steady(2 * s) {

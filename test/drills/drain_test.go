@@ -33,7 +33,7 @@ func drainDrill(name string, fleet layout, wanted time.Duration, changeLeader fu
 		fault: func(l *lab) {
 			ended := make(chan error, 1)
 			go func() {
-				out, err := l.ask(l.witness, "node", "drain", "a/"+drained(l).name, "--timeout", "3m")
+				out, err := l.ask(l.asked, "node", "drain", "a/"+drained(l).name, "--timeout", "3m")
 				l.t.Log(out)
 				ended <- err
 			}()
@@ -92,7 +92,7 @@ func gatherLinks(l *lab) {
 func linksAt(l *lab, n *machine) int {
 	var node struct{ Links []object }
 	l.await("the node", func() bool {
-		out, err := l.ask(l.witness, "node", "show", n.id(), "-o", "json")
+		out, err := l.ask(l.asked, "node", "show", n.id(), "-o", "json")
 		return err == nil && json.Unmarshal([]byte(out), &node) == nil
 	})
 	return len(node.Links)

@@ -198,7 +198,7 @@ func (l *lab) watchStatus() (end func() []string) {
 			if now := time.Now(); l.traffic.flowing(now.Add(-time.Second), now.Add(-500*time.Millisecond)) {
 				continue
 			}
-			out, _ := l.ask(l.witness, "status", "-o", "wide", "--timeout", "1s") // the exit code repeats the verdict
+			out, _ := l.ask(l.asked, "status", "-o", "wide", "--timeout", "1s") // the exit code repeats the verdict
 			verdict, _, ok := strings.Cut(out, " at index ")
 			if !ok {
 				verdict = "no answer"

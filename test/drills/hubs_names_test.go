@@ -27,12 +27,12 @@ func crashWithManyNames(l *lab) {
 	healthy := l.linkIDsOf(l.gateway("i"))
 	kill(l, hub)
 	l.await("the failover", func() bool {
-		explained, _ := l.ask(l.witness, "explain", "route", namePrefix+"b", "a") // It fails until then.
+		explained, _ := l.ask(l.asked, "explain", "route", namePrefix+"b", "a") // It fails until then.
 		return strings.Contains(explained, "a → i → b")
 	})
 	l.startNodes(hub)
 	l.await("the failback", func() bool {
-		_, err := l.ask(l.witness, "status", "--strict")
+		_, err := l.ask(l.asked, "status", "--strict")
 		return err == nil && carrier(l) == hub
 	})
 	withdrawals := l.proposedNames() - before

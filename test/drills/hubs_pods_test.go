@@ -59,7 +59,7 @@ func splitLinks(l *lab) {
 	spare := l.gateway("i")
 	l.stopAsUnitsDo(spare)
 	l.await("the departure of the spare", func() bool {
-		out, _ := l.ask(l.witness, "status", "-o", "wide") // The exit code only repeats the verdict.
+		out, _ := l.ask(l.asked, "status", "-o", "wide") // The exit code only repeats the verdict.
 		return strings.Contains(out, "NODE_GONE")
 	})
 	l.startNodes(spare)

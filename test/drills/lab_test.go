@@ -53,7 +53,7 @@ type lab struct {
 	net      *network
 	replicas []*machine
 	nodes    []*machine
-	witness  *machine // the replica that operators ask
+	asked    *machine // the replica that operators ask
 	traffic  traffic
 	slice    *endpointSlice   // of the last group of pods, if any
 	ready    time.Time        // the fault comes no earlier
@@ -105,7 +105,7 @@ func startLab(t testing.TB, v variant) *lab {
 	l.addNodes()
 	l.startNodes(l.nodes...)
 	l.await("a converged fleet", func() bool {
-		out, err := l.ask(l.witness, "status", "--wait", "--strict=false")
+		out, err := l.ask(l.asked, "status", "--wait", "--strict=false")
 		return err == nil && strings.Contains(out, fmt.Sprintf(" %d nodes connected", len(l.nodes)))
 	})
 	l.startApps()
@@ -126,7 +126,7 @@ func (l *lab) startReplicas() {
 		l.replicas = append(l.replicas, r)
 		l.start(r)
 	}
-	l.witness = l.replicas[2]
+	l.asked = l.replicas[2]
 	command := []string{"cluster", "init"}
 	for _, r := range l.replicas {
 		l.await(r.name+" in the cluster", func() bool { _, err := l.ask(r, command...); return err == nil })
@@ -287,7 +287,7 @@ func (l *lab) ask(r *machine, args ...string) (string, error) {
 }
 
 func (l *lab) must(args ...string) string {
-	out, err := l.ask(l.witness, args...)
+	out, err := l.ask(l.asked, args...)
 	if err != nil {
 		l.t.Fatalf("slim-cp %v: %v\n%s", args, err, out)
 	}
@@ -303,8 +303,8 @@ func (l *lab) await(what string, holds func() bool) {
 
 // state returns what an operator would look at first.
 func (l *lab) state() string {
-	status, _ := l.ask(l.witness, "status", "--timeout", "2s") // a failure is in the output
-	links, _ := l.ask(l.witness, "link", "list", "--all", "--timeout", "2s")
+	status, _ := l.ask(l.asked, "status", "--timeout", "2s") // a failure is in the output
+	links, _ := l.ask(l.asked, "link", "list", "--all", "--timeout", "2s")
 	return status + links
 }
 
@@ -316,7 +316,7 @@ func (l *lab) keepState(details []string) {
 	}
 	text := strings.Join(details, "\n") + "\n"
 	for _, command := range commands {
-		out, _ := l.ask(l.witness, append(command, "--timeout", "1s")...) // A failure is in the output.
+		out, _ := l.ask(l.asked, append(command, "--timeout", "1s")...) // A failure is in the output.
 		text += fmt.Sprintf("\n$ slim-cp %s\n%s", strings.Join(command, " "), out)
 	}
 	l.keep("state.txt", text)
@@ -329,7 +329,7 @@ func (l *lab) group(name string) []*machine {
 func (l *lab) listLinks() []object {
 	var list struct{ Links []object }
 	l.await("the links", func() bool { // a busy machine may cause an election
-		out, err := l.ask(l.witness, "link", "list", "-o", "json")
+		out, err := l.ask(l.asked, "link", "list", "-o", "json")
 		return err == nil && json.Unmarshal([]byte(out), &list) == nil
 	})
 	return list.Links

@@ -29,15 +29,15 @@ type line struct {
 	shape
 	queue  chan packet
 	freeAt time.Time
-	// spared are the hosts whose packets take another way.
-	spared map[*host]bool
+	// exempt are the hosts whose packets take another way.
+	exempt map[*host]bool
 }
 
-// narrow puts a line between a host and all others but the spared ones.
-func (n *network) narrow(h *host, to shape, spared map[*host]bool) {
+// narrow puts a line between a host and all others but the exempt ones.
+func (n *network) narrow(h *host, to shape, exempt map[*host]bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	h.up, h.down = &line{shape: to, queue: n.newQueue(), spared: spared}, &line{shape: to, queue: n.newQueue(), spared: spared}
+	h.up, h.down = &line{shape: to, queue: n.newQueue(), exempt: exempt}, &line{shape: to, queue: n.newQueue(), exempt: exempt}
 }
 
 func (l *line) carry(data []byte, to *host) {
@@ -117,7 +117,7 @@ func TestTrafficOnASlowNetworkMovesNoSidecar(t *testing.T) {
 // replica. The sidecar may therefore move, but seldom. That must cost no message and no link, and afterwards
 // the sidecar must serve a new name over the same line.
 //
-// The other nodes are spared the line. Its pauses also outlast their keepalives, which would end a link whether or
+// The other nodes are exempt from the line. Its pauses also outlast their keepalives, which would end a link whether or
 // not the sidecar moves.
 func TestTrafficLosesNothingWhileASidecarsNetworkDropsPackets(t *testing.T) {
 	const maxMoves = 6 // in two minutes; a sidecar that left at each timeout would move every two seconds

@@ -21,7 +21,7 @@ func (l *lab) giveSecrets() {
 	l.must("topology", "apply", "--force", l.write("fleet.yaml", "topology: {"+withSecrets+"}"))
 	for _, n := range l.nodes {
 		l.await("the secret of "+n.name, func() bool {
-			_, err := l.ask(l.witness, "group", "add", n.group(), secretOf(n.group()))
+			_, err := l.ask(l.asked, "group", "add", n.group(), secretOf(n.group()))
 			return err == nil
 		})
 	}

@@ -107,7 +107,7 @@ func (n *nemesis) judge() {
 // expectExplained returns the findings once two rounds in a row have shown nothing wrong. The second
 // must begin after the quiet time, and the first within the bound.
 func (n *nemesis) expectExplained(quiet, bound time.Duration) findings.List {
-	connection, err := grpc.NewClient(n.socket(n.witness), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	connection, err := grpc.NewClient(n.socket(n.asked), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	must.Succeed(n.t, err)
 	defer connection.Close()
 	start := time.Now()
@@ -306,7 +306,7 @@ func (n *nemesis) applyRemedies(found findings.List, applied map[string]bool) bo
 func (n *nemesis) restartGroup(group string, drain bool) {
 	for _, m := range n.group(group) {
 		if drain {
-			out, err := n.ask(n.witness, "node", "drain", m.id()) // A link that must stay is no reason to stop.
+			out, err := n.ask(n.asked, "node", "drain", m.id()) // A link that must stay is no reason to stop.
 			n.note("%s is drained: %.100q, error %v", m.name, out, err)
 		}
 		n.restart(m, stopped)

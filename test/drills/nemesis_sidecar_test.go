@@ -83,7 +83,7 @@ func (n *nemesis) pingDuringFaults() bool {
 	if from == to {
 		return false
 	}
-	_, err := n.ask(n.witness, "ping", from.id(), to.id())
+	_, err := n.ask(n.asked, "ping", from.id(), to.id())
 	n.note("ping %s %s: error %v", from.name, to.name, err)
 	return true
 }
@@ -97,7 +97,7 @@ func (n *nemesis) expectPing(remedy func() (applied bool)) {
 	if c.from == nil {
 		return
 	}
-	if out, err := n.ask(n.witness, "ping", c.from.id(), c.to.id(), "--timeout", "20s"); err != nil {
+	if out, err := n.ask(n.asked, "ping", c.from.id(), c.to.id(), "--timeout", "20s"); err != nil {
 		n.note("the ping %v fails, and all applications restart", c)
 		for _, m := range running(n.nodes) {
 			n.renewApp(m)

@@ -150,7 +150,7 @@ func (n *nemesis) loseReplica(how ending) bool {
 		r.WaitStdout(n.t, process.StartedLine, setupTime)
 	})
 	repair = n.end(r, how)
-	n.witness = running(n.replicas)[0]
+	n.asked = running(n.replicas)[0]
 	return true
 }
 

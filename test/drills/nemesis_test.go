@@ -142,10 +142,10 @@ func runSeed(t *testing.T, kind scenario, seed uint64) {
 func (n *nemesis) drawFleet() variant {
 	n.groups = strings.Split("abcde"[:3+n.random.IntN(3)], "")
 	v := variant{transport: pick(n, []transport{plain, secure}), profile: standard}
-	spare := maxNodes - len(n.groups)
+	nodesLeft := maxNodes - len(n.groups)
 	for _, i := range n.random.Perm(len(n.groups)) {
-		group, siblings := n.groups[i], min(spare, pick(n, []int{0, 1, 2, 2}))
-		spare -= siblings
+		group, siblings := n.groups[i], min(nodesLeft, pick(n, []int{0, 1, 2, 2}))
+		nodesLeft -= siblings
 		for number := range 1 + siblings {
 			v.fleet += fmt.Sprintf("%s%d@%d ", group, number+1, 1+n.random.IntN(3))
 		}

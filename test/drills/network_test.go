@@ -197,7 +197,7 @@ func (n *network) forward(from *host, data []byte) {
 	}
 	n.connections[c] = false
 	from.sent[to] += len(data)
-	if narrow := cmp.Or(from.up, to.down); narrow != nil && !narrow.spared[from] && !narrow.spared[to] {
+	if narrow := cmp.Or(from.up, to.down); narrow != nil && !narrow.exempt[from] && !narrow.exempt[to] {
 		narrow.carry(data, to)
 		return
 	}

@@ -75,7 +75,7 @@ func startBusyLab(t testing.TB, fleet layout) *lab {
 // finding about siblings comes no earlier.
 func (l *lab) staysStrict() error {
 	for end, tick := time.Now().Add(2*looked), time.Tick(3*s); time.Now().Before(end); <-tick {
-		if out, err := l.ask(l.witness, "status", "--strict", "--wait", "--timeout", "30s"); err != nil {
+		if out, err := l.ask(l.asked, "status", "--strict", "--wait", "--timeout", "30s"); err != nil {
 			return fmt.Errorf("status --strict --wait: %w\n%s", err, out)
 		}
 	}
@@ -124,8 +124,8 @@ func makeMulticastCalls(l *lab) error {
 	defer func() { l.t.Logf("%d calls were repeats", repeats.Load()) }()
 	return l.repeat(*callCount, 2*atOnce, func(number int) error {
 		client := guest{l.nodes[number%len(l.nodes)].crowd, fmt.Sprint("client", number)}
-		spared := servers[number/len(l.nodes)%len(servers)]
-		called := strings.Join(where(servers, func(name string) bool { return name != spared }), " ")
+		omitted := servers[number/len(l.nodes)%len(servers)]
+		called := strings.Join(where(servers, func(name string) bool { return name != omitted }), " ")
 		defer func() { client.tell("hang_up"); client.tell("quit")() }()
 		started, dialled := client.tell("start"), client.tell("dial", called)
 		last := cmp.Or(started(), dialled())

@@ -105,7 +105,7 @@ func startFarLab(t testing.TB) *lab {
 func (l *lab) awaitRoutes(names int) {
 	l.await("the names", func() bool {
 		var list struct{ Names []object }
-		out, err := l.ask(l.witness, "name", "list", "-o", "json")
+		out, err := l.ask(l.asked, "name", "list", "-o", "json")
 		return err == nil && json.Unmarshal([]byte(out), &list) == nil && len(list.Names) >= names
 	})
 	l.await("a leader of some age", func() bool { return time.Now().After(l.ready) })

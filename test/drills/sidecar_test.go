@@ -123,7 +123,7 @@ func leadElsewhere(places int) func(*lab) {
 
 func (l *lab) leadAfter(n *machine, places int) {
 	at := l.replicaOf(n)
-	l.witness = l.replicas[(at+2)%3]
+	l.asked = l.replicas[(at+2)%3]
 	l.await("the new leader", func() bool {
 		// Only the leader itself takes the command, since the cluster port has no TLS.
 		return slices.ContainsFunc(l.replicas, func(r *machine) bool {
@@ -141,7 +141,7 @@ func killReplicaOfDialler(l *lab) {
 // awaitFleet waits until every node has returned and holds what it should.
 func (l *lab) awaitFleet() {
 	l.await("all nodes", func() bool {
-		_, err := l.ask(l.witness, "status", "--wait", "--strict=false", "--expect-nodes", fmt.Sprint(len(l.nodes)))
+		_, err := l.ask(l.asked, "status", "--wait", "--strict=false", "--expect-nodes", fmt.Sprint(len(l.nodes)))
 		return err == nil
 	})
 }

@@ -41,7 +41,7 @@ func TestSites(t *testing.T) {
 		l.spawn("app-"+s.name, s.command(python, "app.py", fmt.Sprint("http://127.0.0.1:", localPort), s.name, "talk:"+peer))
 	}
 	l.await("the routes of the applications", func() bool {
-		_, err := l.ask(l.witness, "status", "--wait")
+		_, err := l.ask(l.asked, "status", "--wait")
 		routes := l.must("route", "list", "-n", "hub/node")
 		return err == nil && strings.Contains(routes, "berlin") && strings.Contains(routes, "paris")
 	})
@@ -158,7 +158,7 @@ func (l *lab) installNode() {
 func (l *lab) script(s *site, text string) []string {
 	text = fmt.Sprintf("cd %q; PATH=%q:$PWD:$PATH\n%s", l.folder, filepath.Dir(binaries.Path("slim-cp")), text)
 	if s == nil {
-		return []string{"env", "SLIM_CP_SERVER=" + l.socket(l.witness), "bash", "-ec", text}
+		return []string{"env", "SLIM_CP_SERVER=" + l.socket(l.asked), "bash", "-ec", text}
 	}
 	return s.command("unshare", "-m", "bash", "-ec", fmt.Sprintf("mount --bind %q /etc/hosts\n%s", filepath.Join(l.folder, "hosts"), text))
 }
@@ -200,7 +200,7 @@ func (l *lab) startSite(s *site) {
 // traces returns the lists that still name a group: those of the cluster, and the hub's own.
 func (l *lab) traces(group string) (lists string) {
 	for _, command := range []string{"route list", "link list", "name list", "route list -n hub/node", "connection list -n hub/node"} {
-		if out, err := l.ask(l.witness, strings.Fields(command)...); err != nil || strings.Contains(out, group) {
+		if out, err := l.ask(l.asked, strings.Fields(command)...); err != nil || strings.Contains(out, group) {
 			lists += command + "\n" + out
 		}
 	}
@@ -210,7 +210,7 @@ func (l *lab) traces(group string) (lists string) {
 // expectOut waits until a site that has just started is told of its eviction, and checks that it has nothing.
 func (l *lab) expectOut(s *site) {
 	l.await("the sidecar's refusal", func() bool { return strings.Contains(s.processes[0].Text(process.Stderr), "evicted") })
-	l.await("the hub", func() bool { _, err := l.ask(l.witness, "route", "list", "-n", "hub/node"); return err == nil })
+	l.await("the hub", func() bool { _, err := l.ask(l.asked, "route", "list", "-n", "hub/node"); return err == nil })
 	if traces := l.traces(s.name) + l.must("node", "list", "-o", "name"); strings.Contains(traces, s.name) {
 		l.t.Fatalf("the site is back:\n%s", traces)
 	}

@@ -145,7 +145,7 @@ var drills = []drill{
 	},
 	{
 		name: "11-replica-cut-off", layout: layout{fleet: "a1@2 a2@3 b1@1", links: "ab", talk: "ab", diallers: "b", onGateway: true}, wanted: noLoss, watch: 25 * s,
-		before: func(l *lab) { l.witness = l.replicas[0] },
+		before: func(l *lab) { l.asked = l.replicas[0] },
 		fault: func(l *lab) {
 			own := 1 + slices.Index(l.group("a"), l.gateway("a"))
 			l.net.block(l.replicas[own].host, l.replicas[0].host)
@@ -173,7 +173,7 @@ var drills = []drill{
 		<-time.After(15 * s)
 		l.start(l.replicas[0])
 		l.start(l.replicas[1])
-		l.await("a healthy cluster", func() bool { _, err := l.ask(l.witness, "cluster", "status", "--wait"); return err == nil })
+		l.await("a healthy cluster", func() bool { _, err := l.ask(l.asked, "cluster", "status", "--wait"); return err == nil })
 	}},
 }
 

@@ -75,7 +75,7 @@ func TestGuardRefusesNothingThatTheRulesAllow(t *testing.T) {
 	// The guard was there all along.
 	guest{a.crowd, "c/app/impostor"}.tell("keep_calling", "hub/api/chat")
 	l.await("a refusal", func() bool {
-		out, _ := l.ask(l.witness, "status")
+		out, _ := l.ask(l.asked, "status")
 		return strings.Contains(process.Unwrapped(out), "of tenant a, since it may not announce the source")
 	})
 }
@@ -134,7 +134,7 @@ func (l *lab) usePlatform(round string, hubs ...string) {
 		jobs = append(jobs, func(tag string) error { return callOnce(l.group(hub)[0], tag, "acme/pay/ledger") })
 	}
 	for _, ends := range [][2]string{{"a", "b"}, {"c", hubs[0]}} {
-		jobs = append(jobs, func(string) error { _, err := l.ask(l.witness, "ping", ends[0], ends[1], "--count", "3"); return err })
+		jobs = append(jobs, func(string) error { _, err := l.ask(l.asked, "ping", ends[0], ends[1], "--count", "3"); return err })
 	}
 	jobs = append(jobs,
 		func(tag string) error { return meet("acme/rooms/", tag, append([]*machine{a, b}, atHubs...)) },

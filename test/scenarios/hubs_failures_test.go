@@ -223,7 +223,7 @@ func TestNeighboursDoNotProbeForEverAHubThatIsCutOff(t *testing.T) {
 			f.Taps.Record()
 			bubble.Pass(16 * time.Second)
 			if questions := len(f.Taps.Commands("x/n")); (questions > 0) != want {
-				t.Errorf("a witness gets %d questions; want some: %t", questions, want)
+				t.Errorf("a prober gets %d questions; want some: %t", questions, want)
 			}
 		}
 	})

@@ -17,7 +17,7 @@ import (
 )
 
 // answerProbes replaces the sidecars' answers about a suspect. It may delay them, and nil is no answer.
-func (f *hubFleet) answerProbes(answer func(witness string) *slimcppb.LinkProbeResult) {
+func (f *hubFleet) answerProbes(answer func(prober string) *slimcppb.LinkProbeResult) {
 	f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 		if note.Of(call.Command).GetLinkProbe().GetEndpoint() == "" {
 			return nil
@@ -41,8 +41,8 @@ func (f *hubFleet) expectNoMark() {
 func TestSlowProbeCanClearAHub(t *testing.T) {
 	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
-		f.answerProbes(func(witness string) *slimcppb.LinkProbeResult {
-			if witness == "z/n" {
+		f.answerProbes(func(prober string) *slimcppb.LinkProbeResult {
+			if prober == "z/n" {
 				return &slimcppb.LinkProbeResult{Failed: true}
 			}
 			bubble.Pass(time.Second)
@@ -61,8 +61,8 @@ func TestEveryNeighbourOfAHubGetsToProbeIt(t *testing.T) {
 		}
 		f.Settle()
 		var asked sync.Map
-		f.answerProbes(func(witness string) *slimcppb.LinkProbeResult {
-			asked.Store(witness, true)
+		f.answerProbes(func(prober string) *slimcppb.LinkProbeResult {
+			asked.Store(prober, true)
 			return nil
 		})
 		f.IsolateSilently(f.a)
@@ -86,7 +86,7 @@ func TestHubWithAPeerIsNotSuspected(t *testing.T) {
 	})
 }
 
-// A witness proves nothing while its control is dead too.
+// A prober proves nothing while its control is dead too.
 func TestTwoOfThreeHubsLosePowerTogether(t *testing.T) {
 	suite.Long(t)
 	for _, dead := range []string{"ab", "ac", "bc"} {

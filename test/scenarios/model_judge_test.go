@@ -88,7 +88,7 @@ func (m *model) expectExplained(within time.Duration, causes []slimcppb.Reason) 
 	for end := time.Now().Add(within); ; m.pass(judgeStep) {
 		synctest.Wait()
 		allowed := causes
-		if len(m.findings().With(nodeHung))+len(m.unwitnessed())+len(m.wedged()) > 0 {
+		if len(m.findings().With(nodeHung))+len(m.unnoticed())+len(m.wedged()) > 0 {
 			allowed = nil // These faults last until their remedy, and the next round is strict again.
 		}
 		last := !time.Now().Before(end)
@@ -180,10 +180,10 @@ func (m *model) setRemedied(member *member, on bool) {
 	}
 }
 
-// unwitnessed returns the held nodes that have died without a witness. Either a link of theirs leads to
+// unnoticed returns the held nodes that have died unnoticed. Either a link of theirs leads to
 // a node that is cut off too, or they have none and no sibling has dropped its connection. They stay
 // for their hold.
-func (m *model) unwitnessed() []*member {
+func (m *model) unnoticed() []*member {
 	view := m.w.View()
 	return slices.DeleteFunc(slices.Clone(m.members), func(dead *member) bool {
 		node, known := view.Node(dead.node.ID())
@@ -208,7 +208,7 @@ func (m *model) unwitnessed() []*member {
 
 // forgetDead is the remedy for such nodes.
 func (m *model) forgetDead() bool {
-	dead := m.unwitnessed()
+	dead := m.unnoticed()
 	for _, member := range dead {
 		id := member.node.ID()
 		if !m.findings().Away(id) {

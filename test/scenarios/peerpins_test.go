@@ -185,7 +185,7 @@ func TestNewRouteAtPodsIsPinnedAtOnce(t *testing.T) {
 			f.each(room.Join, "x/n", "y/n")
 			bubble.Pass(10 * time.Second)
 			for _, command := range f.Taps.Commands("x/n") {
-				if len(withoutSpares(command.GetRoutesToDelete())) > 0 {
+				if len(withoutTemporaries(command.GetRoutesToDelete())) > 0 {
 					t.Errorf("answer lost: %t; the gateway is told %v", isAnswerLost, command)
 				}
 			}
@@ -380,7 +380,7 @@ func TestRouteThatIsDeletedAheadOfADialReturnsPinned(t *testing.T) {
 		f.redial()
 		var pinned []bool
 		for _, command := range f.Taps.Commands("x/n") {
-			for _, route := range withoutSpares(command.GetRoutesToSet()) {
+			for _, route := range withoutTemporaries(command.GetRoutesToSet()) {
 				if !command.GetReconcile() {
 					pinned = append(pinned, fsm.IsPinnedName(route.GetName()))
 				}

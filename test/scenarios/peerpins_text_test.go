@@ -32,9 +32,9 @@ func (f *hubFleet) leaveDuringNextCommand(names ...*dataplanepb.Name) {
 	f.atNextCommand(hasRoutes, func() { time.AfterFunc(busyPeer.EachName/2, func() { f.leave(names) }) })
 }
 
-// leaveAtNextPin lets them leave just before the next command arrives that sets a pinned or a spare route.
+// leaveAtNextPin lets them leave just before the next command arrives that sets a pinned or a temporary route.
 func (f *hubFleet) leaveAtNextPin(names ...*dataplanepb.Name) {
-	isOfPin := func(route *controllerpb.Route) bool { return fsm.IsPinnedName(route.GetName()) || isSpare(route) }
+	isOfPin := func(route *controllerpb.Route) bool { return fsm.IsPinnedName(route.GetName()) || isTemporary(route) }
 	setsPin := func(c *controllerpb.ConfigurationCommand) bool {
 		return slices.ContainsFunc(c.GetRoutesToSet(), isOfPin)
 	}
@@ -57,18 +57,20 @@ func (f *hubFleet) atNextCommand(counts func(*controllerpb.ConfigurationCommand)
 	})
 }
 
-func isSpare(route *controllerpb.Route) bool { return world.Key(route.GetName()).ID == fsm.SpareID }
-
-func withoutSpares(routes []*controllerpb.Route) []*controllerpb.Route {
-	return slices.DeleteFunc(slices.Clone(routes), isSpare)
+func isTemporary(route *controllerpb.Route) bool {
+	return world.Key(route.GetName()).ID == fsm.TemporaryID
 }
 
-// expectPlainTexts fails the test if a node lists a name with the pin's suffix, or keeps a spare route.
+func withoutTemporaries(routes []*controllerpb.Route) []*controllerpb.Route {
+	return slices.DeleteFunc(slices.Clone(routes), isTemporary)
+}
+
+// expectPlainTexts fails the test if a node lists a name with the pin's suffix, or keeps a temporary route.
 func (f *hubFleet) expectPlainTexts(ids ...string) {
 	f.t.Helper()
 	for _, id := range ids {
 		for _, entry := range f.Network.Node(id).Table() {
-			if fsm.IsPinnedName(entry.Name) || world.Key(entry.Name).ID == fsm.SpareID {
+			if fsm.IsPinnedName(entry.Name) || world.Key(entry.Name).ID == fsm.TemporaryID {
 				f.t.Errorf("%s lists %v", id, entry.Name)
 			}
 		}
@@ -147,7 +149,7 @@ func TestPinIsNeverTheFirstTextAtANodeWithPeers(t *testing.T) {
 }
 
 // Each id of a channel keeps the plain text while the other is deleted and set again.
-func TestInstalledRoutesOfAChannelNeedNoSpareRoute(t *testing.T) {
+func TestInstalledRoutesOfAChannelNeedNoTemporaryRoute(t *testing.T) {
 	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
 		channel := world.NewChannel("other", "host")
 		f.each(channel.Join, "y/n")
@@ -157,20 +159,20 @@ func TestInstalledRoutesOfAChannelNeedNoSpareRoute(t *testing.T) {
 		bubble.Pass(10 * time.Second)
 		f.expectPlainTexts("x/n", "x/second")
 		for _, command := range f.Taps.Commands("x/n") {
-			if slices.ContainsFunc(command.GetRoutesToSet(), isSpare) {
+			if slices.ContainsFunc(command.GetRoutesToSet(), isTemporary) {
 				t.Errorf("the gateway is told %v", command)
 			}
 		}
 	})
 }
 
-func TestSpareRouteThatStaysIsFoundAndDeleted(t *testing.T) {
+func TestTemporaryRouteThatStaysIsFoundAndDeleted(t *testing.T) {
 	withAgentAtPods(t, func(_ *testing.T, f *hubFleet) {
 		f.each(room.Join, "x/n", "y/n") // The session's first pin is checked by a list anyway.
 		bubble.Pass(10 * time.Second)
 		var once sync.Once
 		f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
-			if deletes := call.Command.GetRoutesToDelete(); len(deletes) == 1 && isSpare(deletes[0]) {
+			if deletes := call.Command.GetRoutesToDelete(); len(deletes) == 1 && isTemporary(deletes[0]) {
 				once.Do(func() { deletes[0].Name = world.Name("another") })
 			}
 			return nil
@@ -326,7 +328,7 @@ func TestRestartOfASiblingInterruptsNoChannelWhoseMemberStaysAtTheGateway(t *tes
 }
 
 // A full state deletes the plain routes of both ids before it sets a pinned one.
-func TestChannelThatOneFullStatePinsGetsASpareRoute(t *testing.T) {
+func TestChannelThatOneFullStatePinsGetsATemporaryRoute(t *testing.T) {
 	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
 		channel, third := world.NewChannel("other", "host"), f.addPod("third")
 		f.each(channel.Join, "y/n")
@@ -340,11 +342,11 @@ func TestChannelThatOneFullStatePinsGetsASpareRoute(t *testing.T) {
 		if bubble.Pass(time.Minute); f.fullStates("x/n") == 0 {
 			t.Fatal("the routes were pinned without a full state")
 		}
-		setsSpare := func(c *controllerpb.ConfigurationCommand) bool {
-			return slices.ContainsFunc(c.GetRoutesToSet(), isSpare)
+		setsTemporary := func(c *controllerpb.ConfigurationCommand) bool {
+			return slices.ContainsFunc(c.GetRoutesToSet(), isTemporary)
 		}
-		if !slices.ContainsFunc(f.Taps.Commands("x/n"), setsSpare) {
-			t.Error("the gateway gets no spare route")
+		if !slices.ContainsFunc(f.Taps.Commands("x/n"), setsTemporary) {
+			t.Error("the gateway gets no temporary route")
 		}
 		f.expectPlainTexts("x/n", "x/second")
 	})

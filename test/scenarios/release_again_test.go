@@ -105,7 +105,7 @@ func TestSlowSiblingHasTimeBetweenItsLists(t *testing.T) {
 		old := s.add("hub", "gateway", withSlowKeepalive)
 		s.add("a", "n")
 		s.add("hub", "n1", world.NoExternal)
-		witness := s.add("hub", "n2", world.NoExternal)
+		sibling := s.add("hub", "n2", world.NoExternal)
 		s.Settle()
 		old.Stall(true)
 		s.Network.Silence(s.Link("hub", "a").ID)
@@ -113,7 +113,7 @@ func TestSlowSiblingHasTimeBetweenItsLists(t *testing.T) {
 		bubble.Pass(10 * time.Second)
 		var lists atomic.Int32
 		s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
-			if call.NodeID != witness.ID() || !call.ListRoutes || call.Brief {
+			if call.NodeID != sibling.ID() || !call.ListRoutes || call.Brief {
 				return nil
 			}
 			lists.Add(1)

@@ -9,8 +9,8 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// witnessMargin allows for the time that the poll of a witness has taken.
-const witnessMargin = time.Second
+// pollMargin allows for the time that the poll of the other member has taken.
+const pollMargin = time.Second
 
 // FlagUndialableVoters flags voters as unhealthy until all healthy voters can dial each other. It
 // begins with the voter that is part of the most failures, whose certificate or host name is the likely
@@ -50,12 +50,12 @@ func NameCuts(members []Status, failingFor func(id string) time.Duration) {
 	for i := range members {
 		member := &members[i]
 		if member.Contact != Answers {
-			witness := findWitness(members, member.ReplicaID, failingFor(member.ReplicaID))
-			if witness == "" {
+			reachedBy := findMemberThatReaches(members, member.ReplicaID, failingFor(member.ReplicaID))
+			if reachedBy == "" {
 				continue
 			}
-			member.Problem += fmt.Sprintf("; it runs, since %s reaches it", witness)
-			member.namedPeer = witness
+			member.Problem += fmt.Sprintf("; it runs, since %s reaches it", reachedBy)
+			member.namedPeer = reachedBy
 		}
 		running = append(running, member)
 	}
@@ -82,11 +82,11 @@ func NameCuts(members []Status, failingFor func(id string) time.Duration) {
 	}
 }
 
-// findWitness returns a member that has dialled a replica well after this replica's own dials began to
+// findMemberThatReaches returns a member that has dialled a replica well after this replica's own dials began to
 // fail, or "" if there is none. An earlier dial proves nothing, since the replica may have died since.
-func findWitness(members []Status, id string, failingFor time.Duration) string {
+func findMemberThatReaches(members []Status, id string, failingFor time.Duration) string {
 	for _, member := range members {
-		if ago, ok := member.DialledMsAgo[id]; ok && ago >= 0 && ago < (failingFor-witnessMargin).Milliseconds() {
+		if ago, ok := member.DialledMsAgo[id]; ok && ago >= 0 && ago < (failingFor-pollMargin).Milliseconds() {
 			return member.ReplicaID
 		}
 	}

@@ -8,8 +8,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestACallHangsAfterFiveSecondsWhateverOtherCallsDo(t *testing.T) {
@@ -26,7 +24,7 @@ func TestACallHangsAfterFiveSecondsWhateverOtherCallsDo(t *testing.T) {
 			wait time.Duration
 			file string
 		}{{4*time.Second - time.Millisecond, ""}, {time.Millisecond, "first"}, {1500 * time.Millisecond, "first"}, {time.Second, "second"}, {2 * time.Second, ""}} {
-			bubble.PassAndSettle(step.wait)
+			synctest.Sleep(step.wait)
 			if file, took := calls.Hung(); file != step.file || (took >= hungCall) != (file != "") {
 				t.Errorf("%q hangs for %s, want %q", file, took, step.file)
 			}
@@ -56,7 +54,7 @@ func TestEachSyncOfAWriteIsTimedByItself(t *testing.T) {
 			}()
 			hasHung := false
 			for range 110 {
-				bubble.PassAndSettle(100 * time.Millisecond)
+				synctest.Sleep(100 * time.Millisecond)
 				file, _ := dog.Calls.Hung()
 				hasHung = hasHung || file != ""
 			}
@@ -92,11 +90,11 @@ func TestAWriteThatWaitsForACompactionDoesNotHang(t *testing.T) {
 			go func() { _ = logs.DeleteRange(1, 2) }()
 			synctest.Wait()
 			go func() { _ = logs.StoreLog(&raft.Log{Index: 3}) }()
-			bubble.PassAndSettle(5500 * time.Millisecond)
+			synctest.Sleep(5500 * time.Millisecond)
 			if file, _ := dog.Calls.Hung(); (file == FileName) != hangs {
 				t.Errorf("with writes of %s, %q hangs", took, file)
 			}
-			bubble.PassAndSettle(time.Minute)
+			synctest.Sleep(time.Minute)
 		})
 	}
 }
@@ -107,7 +105,7 @@ func TestTheFirstLookAtAFileIsNoProgress(t *testing.T) {
 		ended := make(chan error)
 		defer close(ended)
 		go func() { _ = calls.Time("stuck", func() string { return "unchanged" }, func() error { return <-ended }) }()
-		bubble.PassAndSettle(hungCall)
+		synctest.Sleep(hungCall)
 		if file, took := calls.Hung(); file != "stuck" || took != hungCall {
 			t.Errorf("%q hangs for %s", file, took)
 		}
@@ -121,9 +119,9 @@ func TestOfManyHungCallsTheOldestIsNamed(t *testing.T) {
 		defer close(ended)
 		for _, file := range "abcdefgh" {
 			go func() { _ = calls.Time(string(file), nil, func() error { return <-ended }) }()
-			bubble.PassAndSettle(time.Second)
+			synctest.Sleep(time.Second)
 		}
-		bubble.PassAndSettle(hungCall)
+		synctest.Sleep(hungCall)
 		for range 20 { // The calls have no fixed order.
 			if file, took := calls.Hung(); file != "a" {
 				t.Fatalf("%q hangs for %s", file, took)

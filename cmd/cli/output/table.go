@@ -179,17 +179,17 @@ func (e *tableEncoder) fitColumns(list Listing, columns []*tableColumn) (widths 
 		return column.width
 	})
 	for e.style.fitToWidth && rowWidth(widths) > LineWidth {
-		spare := slices.Clone(widths)
-		for i := range spare {
-			spare[i] -= max(columns[i].longestWord, proseWidth)
+		slack := slices.Clone(widths)
+		for i := range slack {
+			slack[i] -= max(columns[i].longestWord, proseWidth)
 		}
-		if slices.Max(spare) <= 0 {
-			copy(spare, widths)
+		if slices.Max(slack) <= 0 {
+			copy(slack, widths)
 			if at := slices.IndexFunc(columns, func(column *tableColumn) bool { return column.name == list.SubjectColumn }); at >= 0 {
-				spare[at] /= 2
+				slack[at] /= 2
 			}
 		}
-		at := slices.Index(spare, slices.Max(spare))
+		at := slices.Index(slack, slices.Max(slack))
 		widths[at]--
 		cut = cut || widths[at] < columns[at].longestWord
 	}

@@ -63,13 +63,13 @@ function align(shown, wanted) {
  * @param {ChildNode[]} wanted
  */
 export function patch(parent, wanted) {
-  const spare = Map.groupBy(parent.childNodes, identity);
+  const unused = Map.groupBy(parent.childNodes, identity);
   const next = wanted.map((node) => {
-    const shown = spare.get(identity(node))?.shift();
+    const shown = unused.get(identity(node))?.shift();
     if (shown) align(shown, node);
     return shown ?? node;
   });
-  for (const node of [...spare.values()].flat()) node.remove();
+  for (const node of [...unused.values()].flat()) node.remove();
   // To move a node takes its focus and selection away, so the others move around the one that has them.
   const used = [document.activeElement, getSelection()?.anchorNode, parent.querySelector(":scope > :active")];
   const fixed = next.find((node) => node.parentNode === parent && used.some((inner) => inner && node.contains(inner)));

@@ -14,7 +14,6 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/hubs"
 	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 // hub is the node that fails in these tests. Its standby is b/n, and the sites x/n and y/n dial both.
@@ -59,7 +58,7 @@ func run(t *testing.T, play func(*testing.T, *rig)) {
 			r.MustApply(&slimcppb.ClaimLink{Session: statetest.Session(link.DestGroup + "/n"), Sequence: r.View().Index(), LinkId: link.ID, MessageId: "m"})
 		}
 		r.watch()
-		bubble.PassAndSettle(time.Minute)
+		synctest.Sleep(time.Minute)
 		play(t, r)
 	})
 }
@@ -128,7 +127,7 @@ func (r *rig) hub() *fsm.Node {
 // expectAfter lets time pass, and checks the hub's state. The state of a hub in service is 0.
 func (r *rig) expectAfter(d time.Duration, want slimcppb.AsideState) {
 	r.t.Helper()
-	if bubble.PassAndSettle(d); r.hub().Aside.State != want {
+	if synctest.Sleep(d); r.hub().Aside.State != want {
 		r.t.Fatalf("after %v the hub is %v, want %v", d, r.hub().Aside.State, want)
 	}
 }

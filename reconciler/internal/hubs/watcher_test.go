@@ -2,12 +2,12 @@ package hubs_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
-	"github.com/slim-cp/slim-cp/test/rig/bubble"
 )
 
 func TestHubIsUnreachableOnlyIfASiteConfirmsItsFailure(t *testing.T) {
@@ -64,7 +64,7 @@ func TestHoldDownGrowsWithEachFailureOfASeries(t *testing.T) {
 				r.expectAfter(hold-2*time.Second, fsm.Returning)
 				r.expectAfter(3*time.Second, 0)
 			}
-			bubble.PassAndSettle(30 * time.Minute) // An hour after its last failure, the series has ended.
+			synctest.Sleep(30 * time.Minute) // An hour after its last failure, the series has ended.
 		}
 	})
 }
@@ -73,7 +73,7 @@ func TestHubThatStepsAsideAndDoesNotStopReturns(t *testing.T) {
 	run(t, func(_ *testing.T, r *rig) {
 		r.MustApply(&slimcppb.StepAside{Session: statetest.Session(hub)})
 		r.expectAfter(119*time.Second, fsm.Stopping)
-		bubble.PassAndSettle(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		r.confirmRoutes()
 		r.expectAfter(time.Second, 0)
 	})

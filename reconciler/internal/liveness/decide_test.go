@@ -97,7 +97,7 @@ func TestWhichFailuresOfANodeWithASidecarAreCorroborated(t *testing.T) {
 	} {
 		node := &fsm.Node{State: fsm.NodePresent, LastSession: fsm.LostSession{HasSidecar: true, Reason: c.reason}}
 		if got := decide(node, gracePeriods{}, c.evidence).failureCorroborated; got != c.want {
-			t.Errorf("%s: witnessed is %t", c.name, got)
+			t.Errorf("%s: noticed is %t", c.name, got)
 		}
 	}
 }

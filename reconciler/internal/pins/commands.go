@@ -56,7 +56,7 @@ func CommandBytes(routes ...mirror.Key) (bytes int) {
 // Each name gets its own pair of commands, with no wait between the two. So the name lacks its route
 // only for as long as when it alone moves to another link (protocol C4).
 //
-// The first route of a service must be plain, which Spares sees to.
+// The first route of a service must be plain, which TemporaryRoutes sees to.
 func RepinCommands(m *mirror.Mirror, ofName []mirror.Key) (deletes, sets []byte) {
 	for _, route := range ofName {
 		if m.Route(route).IsPreexisting() { // A route that an earlier driver has set may be pinned already, so delete that form too.

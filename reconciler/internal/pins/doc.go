@@ -9,11 +9,11 @@
 // a [Node], asks it, and carries out the answer. All that is remembered between two questions is in the
 // node's [Session].
 //
-//	node.go      which routes lack a pin, and how a step pins them
-//	text.go      the texts of a route
-//	commands.go  the commands that pin, without peers and with them
-//	spares.go    the plain routes that must precede a pinned one
-//	found.go     the likely text of a route that an earlier driver has set
-//	renewals.go  which pinned routes must become plain again
-//	check.go     whether the node handles pins as the known releases of SLIM do
+//	node.go       which routes lack a pin, and how a step pins them
+//	text.go       the texts of a route
+//	commands.go   the commands that pin, without peers and with them
+//	temporary.go  the plain routes that must precede a pinned one
+//	found.go      the likely text of a route that an earlier driver has set
+//	renewals.go   which pinned routes must become plain again
+//	check.go      whether the node handles pins as the known releases of SLIM do
 package pins

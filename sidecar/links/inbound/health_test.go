@@ -17,7 +17,7 @@ func TestGateCompletesNoHandshakeForANodeThatHangs(t *testing.T) {
 			return conn, nil
 		}
 		expect(t, "a hub whose node hangs says no", !hub.IsHealthy(0))
-		expect(t, "a witness fails", a.dial(hub).(*tls.Conn).Handshake() != nil)
+		expect(t, "a prober fails", a.dial(hub).(*tls.Conn).Handshake() != nil)
 		expect(t, "a dial outlasts the end of a pause", reachesNode(a.dial(hub)) && time.Now().Equal(goesOn))
 		expect(t, "the hub says yes again", hub.IsHealthy(time.Second))
 		<-time.After(2 * time.Second)

@@ -75,7 +75,7 @@ func TestAConnectionWhoseLinkWasContestedInheritsOnlyALaterKey(t *testing.T) {
 	}
 }
 
-func TestASparedConnectionEndsWhenItsGroupGetsAnotherKey(t *testing.T) {
+func TestAKeptConnectionEndsWhenItsGroupGetsAnotherKey(t *testing.T) {
 	r := newRevocations()
 	conn := r.admit("first", "link")
 	r.DisconnectRevoked(listOf("none", "second"), true)
@@ -83,7 +83,7 @@ func TestASparedConnectionEndsWhenItsGroupGetsAnotherKey(t *testing.T) {
 	expect(t, "it is closed", conn.isClosed)
 }
 
-func TestAListThatRevokesNothingSparesConnections(t *testing.T) {
+func TestAListThatRevokesNothingKeepsConnections(t *testing.T) {
 	r := newRevocations()
 	conn := r.admit("first", "link")
 	r.DisconnectRevoked(listOf("none", "second"), true)

@@ -85,7 +85,7 @@ func (s *Delayer) ObserveRoutes(command *controllerpb.ConfigurationCommand) {
 	var lazy []fsm.Name
 	for _, route := range routes {
 		name, err := fsm.ParseName(route.GetName())
-		if err != nil || fsm.IsPinnedName(route.GetName()) || name.ID == fsm.SpareID {
+		if err != nil || fsm.IsPinnedName(route.GetName()) || name.ID == fsm.TemporaryID {
 			continue
 		}
 		delete(s.unroutedNameHashes, s.hash(name))

@@ -50,11 +50,11 @@ func TestFullStatesAndPinsMakeNoNameNew(t *testing.T) {
 	})
 }
 
-func TestASpareRouteOpensNoQuery(t *testing.T) {
+func TestATemporaryRouteOpensNoQuery(t *testing.T) {
 	withStage(t, func(r *rig) {
 		command := routes("old", "new")
-		spare := fsm.Name{C0: "org", C1: "ns", C2: "old", ID: fsm.SpareID}
-		command.RoutesToSet[0].Name = spare.Wire()
+		temporary := fsm.Name{C0: "org", C1: "ns", C2: "old", ID: fsm.TemporaryID}
+		command.RoutesToSet[0].Name = temporary.Wire()
 		r.ObserveRoutes(command)
 		if about := r.confirm(); about != "new" {
 			r.t.Errorf("the queries are about %q", about)

@@ -10,19 +10,19 @@ import (
 // (protocol E19). So a pinned route must never be the first of its service.
 //
 // A node with peers gets pins only for names of its own applications, which came first. But such an
-// application may leave while the command is under way. A spare route therefore holds the plain text:
+// application may leave while the command is under way. A temporary route therefore holds the plain text:
 //
-//	set     shop/rooms/r1                        spare id    over link 7
-//	set     shop/rooms/r1 (pinned by slim-cp)    id 1        over link 7
-//	delete  shop/rooms/r1                        spare id    over link 7
+//	set     shop/rooms/r1                        temporary id    over link 7
+//	set     shop/rooms/r1 (pinned by slim-cp)    id 1            over link 7
+//	delete  shop/rooms/r1                        temporary id    over link 7
 //
-// The three are commands of one request, with no wait between them. The mirror has no spare routes. One
+// The three are commands of one request, with no wait between them. The mirror has no temporary routes. One
 // that stays is found by a route list, and is then an unwanted route like any other.
 
-// Spares returns the spare routes for pins, the routes that a request sets with the pin's suffix.
+// TemporaryRoutes returns the temporary routes for pins, the routes that a request sets with the pin's suffix.
 // A service gets one, unless it has another route over the same link that is there all the while.
 // removed are the routes that may be gone when a pin is set.
-func Spares(view *fsm.View, m *mirror.Mirror, pins, removed []mirror.Key) (spares []mirror.Key) {
+func TemporaryRoutes(view *fsm.View, m *mirror.Mirror, pins, removed []mirror.Key) (temporaries []mirror.Key) {
 	if len(pins) == 0 {
 		return nil
 	}
@@ -30,16 +30,16 @@ func Spares(view *fsm.View, m *mirror.Mirror, pins, removed []mirror.Key) (spare
 	for _, route := range removed {
 		isRemoved[route] = true
 	}
-	hasSpare := map[fsm.Name]bool{} // Over two links, a spare route would stay at the peers (E15).
+	hasTemporary := map[fsm.Name]bool{} // Over two links, a temporary route would stay at the peers (E15).
 	for _, route := range pins {
-		spare := route.Name.Name()
-		spare.ID = fsm.SpareID
-		if !hasSpare[spare] && !keepsOtherInstance(view, m, route, isRemoved) {
-			hasSpare[spare] = true
-			spares = append(spares, mirror.Key{LinkID: route.LinkID, Name: spare.Key()})
+		temporary := route.Name.Name()
+		temporary.ID = fsm.TemporaryID
+		if !hasTemporary[temporary] && !keepsOtherInstance(view, m, route, isRemoved) {
+			hasTemporary[temporary] = true
+			temporaries = append(temporaries, mirror.Key{LinkID: route.LinkID, Name: temporary.Key()})
 		}
 	}
-	return spares
+	return temporaries
 }
 
 // keepsOtherInstance reports whether the node is known to route another instance of a route's service

@@ -25,7 +25,7 @@ func TestAMemberIsStableAfterAnUnbrokenTimeWithTheLeadersEntries(t *testing.T) {
 		{4 * wait, term, false, false},
 		{5 * wait, term, true, false},
 	} {
-		status := MemberStatus{Member: Member{ReplicaID: "d"}, Contact: health.Answers, Healthy: poll.healthy, LastTerm: poll.lastTerm}
+		status := MemberStatus{ReplicaID: "d", Contact: health.Answers, Healthy: poll.healthy, LastTerm: poll.lastTerm}
 		if pilot.recordPoll([]MemberStatus{status}, began.Add(poll.at)); pilot.isStable("d") != poll.stable {
 			t.Errorf("after %s it is stable: %t", poll.at, !poll.stable)
 		}

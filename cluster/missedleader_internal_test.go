@@ -16,8 +16,8 @@ import (
 // A leader hands over when most voters miss it, and not another one.
 func TestMostVotersMissTheLeader(t *testing.T) {
 	member := func(voter, misses bool, follows string) MemberStatus {
-		status := MemberStatus{CannotCallLeader: misses, LeaderID: follows}
-		status.Voter = voter
+		status := MemberStatus{CannotCallLeader: misses, LeaderID: follows,
+			Voter: voter}
 		return status
 	}
 	misses, fine := member(true, true, "a"), member(true, false, "a")
@@ -62,7 +62,7 @@ func TestMissedLeaderHandsOverOnceAtATime(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &autopilot{membership: replica.memberChanges.(*membership), ctx: ctx}
-	missing := MemberStatus{Member: Member{ReplicaID: "b", Voter: true}, LeaderID: replica.ReplicaID(), CannotCallLeader: true}
+	missing := MemberStatus{ReplicaID: "b", Voter: true, LeaderID: replica.ReplicaID(), CannotCallLeader: true}
 	p.transferIfLeaderUnreachable([]MemberStatus{missing})
 	p.transferIfLeaderUnreachable([]MemberStatus{missing})
 	replica.changeLock.unlock()

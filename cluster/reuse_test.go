@@ -250,8 +250,8 @@ func TestNonMembersRaftIsRefused(t *testing.T) {
 		s := newNonMember(t, e, c.clusterID, c.hello)
 		for _, target := range []string{"a", "b"} {
 			err := s.AppendEntries("any", raft.ServerAddress(target+":1"), &raft.AppendEntriesRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(c.header), Addr: []byte("stranger:1")},
-				Term:      c.term, PrevLogEntry: c.index,
+				ProtocolVersion: 3, ID: []byte(c.header), Addr: []byte("stranger:1"),
+				Term: c.term, PrevLogEntry: c.index,
 			}, &raft.AppendEntriesResponse{})
 			if err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%s, at %s: %v", name, target, err)

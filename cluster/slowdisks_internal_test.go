@@ -92,7 +92,7 @@ func TestTheSuccessorsOfASlowLeader(t *testing.T) {
 		want string
 	}{{20 * ms, 10 * ms, "cb"}, {10 * ms, 300 * ms, "b"}, {300 * ms, 300 * ms, ""}, {10 * ms, 600 * ms, ""}} {
 		voter := func(id string, write time.Duration) MemberStatus {
-			return MemberStatus{Member: Member{ReplicaID: id, Voter: true}, Leader: id == "a", WriteTime: write}
+			return MemberStatus{ReplicaID: id, Voter: true, Leader: id == "a", WriteTime: write}
 		}
 		got := ""
 		for _, member := range fastSuccessors([]MemberStatus{voter("a", 2*time.Second), voter("b", c.b), voter("c", c.c)}, 2*time.Second, 0) {

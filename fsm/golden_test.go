@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/encoding/protodelim"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
@@ -161,7 +160,7 @@ func writeGoldenFiles(t *testing.T) {
 	t.Helper()
 	h := goldenHistory(t)
 	var entries bytes.Buffer
-	options := protodelim.MarshalOptions{MarshalOptions: proto.MarshalOptions{Deterministic: true}}
+	options := protodelim.MarshalOptions{Deterministic: true}
 	for _, logged := range h.log {
 		if _, err := options.MarshalTo(&entries, logged.Entry); err != nil {
 			t.Fatal(err)

@@ -325,8 +325,8 @@ func TestEveryFieldIsHashed(t *testing.T) {
 	// These follow from the others.
 	derived := strings.Fields(`graph groups endedOrder tokenExpires requests
 		sessions members connected pairs former groupLinks linksOfNode namesOfNode lost present blocked rules`)
-	for i := range reflect.TypeFor[tables]().NumField() {
-		name := reflect.TypeFor[tables]().Field(i).Name
+	for field := range reflect.TypeFor[tables]().Fields() {
+		name := field.Name
 		check, ok := hashed[name]
 		switch {
 		case ok:

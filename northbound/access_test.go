@@ -220,7 +220,7 @@ func TestDocumentedRoles(t *testing.T) {
 	}
 	documented := map[string]string{"WhoAmI": "none"} // The text below the table names it.
 	for _, row := range regexp.MustCompile("(?m)^\\| `(reader|operator|admin)` \\|.*\\| (.*) \\|$").FindAllStringSubmatch(string(page), -1) {
-		for _, name := range strings.Split(row[2], ", ") {
+		for name := range strings.SplitSeq(row[2], ", ") {
 			documented[strings.Trim(name, "`")] = row[1]
 		}
 	}

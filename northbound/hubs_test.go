@@ -20,7 +20,7 @@ const groupDisconnected = slimcppb.Reason_REASON_GROUP_DISCONNECTED
 // a name like its own.
 func hubFleet(tb testing.TB, groups string, segments ...*slimcppb.Segment) *fleet {
 	f := newFleet(tb, segments...)
-	for _, group := range strings.Fields(groups) {
+	for group := range strings.FieldsSeq(groups) {
 		if group == "h" || group == "i" {
 			f.register(group+"/1", gateway(group+"-ext:1"))
 		} else {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"testing"
 
-	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -90,7 +89,7 @@ func (f *fleet) onlyLink() *fsm.Link {
 func TestListLinksOverTLS(t *testing.T) {
 	f := newFleet(t, mesh())
 	f.register("a/1", &slimcppb.ConnectionDetail{
-		Endpoint: "0.0.0.0:1", ExternalEndpoint: proto.String("a-ext:1"), TlsRequired: true,
+		Endpoint: "0.0.0.0:1", ExternalEndpoint: new("a-ext:1"), TlsRequired: true,
 		AuthMethod: slimcppb.AuthMethod_AUTH_METHOD_SPIRE,
 	})
 	f.register("b/1")

@@ -36,19 +36,19 @@ func TestListNodes(t *testing.T) {
 	f.register("b/2")
 	f.register("lonely", inner())
 	f.register("a/1", inner(), &slimcppb.ConnectionDetail{
-		Endpoint: "0.0.0.0:2", ExternalEndpoint: proto.String("a-ext:2"), TlsRequired: true,
+		Endpoint: "0.0.0.0:2", ExternalEndpoint: new("a-ext:2"), TlsRequired: true,
 		AuthMethod: slimcppb.AuthMethod_AUTH_METHOD_SPIRE, TrustDomain: "a.example",
-	}, &slimcppb.ConnectionDetail{Endpoint: "0.0.0.0:3", ExternalEndpoint: proto.String(""), AuthMethod: slimcppb.AuthMethod_AUTH_METHOD_OIDC})
+	}, &slimcppb.ConnectionDetail{Endpoint: "0.0.0.0:3", ExternalEndpoint: new(""), AuthMethod: slimcppb.AuthMethod_AUTH_METHOD_OIDC})
 	f.lose("b/2")
 	wantEntries(t, f.operator(t).nodes(t),
 		&controlplanepb.NodeEntry{
 			Id: "a/1", Domain: "a", Status: connected, Connections: []*controllerpb.ConnectionDetails{
 				{Endpoint: "10.0.0.1:46357"},
 				{
-					Endpoint: "0.0.0.0:2", ExternalEndpoint: proto.String("a-ext:2"), TlsRequired: true,
-					AuthMethod: controllerpb.AuthMethod_AUTH_METHOD_SPIRE, SpireTrustDomain: proto.String("a.example"),
+					Endpoint: "0.0.0.0:2", ExternalEndpoint: new("a-ext:2"), TlsRequired: true,
+					AuthMethod: controllerpb.AuthMethod_AUTH_METHOD_SPIRE, SpireTrustDomain: new("a.example"),
 				},
-				{Endpoint: "0.0.0.0:3", ExternalEndpoint: proto.String(""), AuthMethod: controllerpb.AuthMethod_AUTH_METHOD_OIDC},
+				{Endpoint: "0.0.0.0:3", ExternalEndpoint: new(""), AuthMethod: controllerpb.AuthMethod_AUTH_METHOD_OIDC},
 			},
 		},
 		&controlplanepb.NodeEntry{Id: "b/2", Domain: "b", Status: notConnected},

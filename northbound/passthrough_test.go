@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cluster"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -104,22 +103,22 @@ func TestPeersAreNamed(t *testing.T) {
 		peer *string
 		want *string
 	}{
-		{"the source of a link", "b/1", remote, link.ID, proto.String("1"), proto.String("a/1")},
-		{"its destination", "a/1", remote, link.ID, nil, proto.String("b/1")},
-		{"a link of others", "c/1", remote, link.ID, proto.String("1"), proto.String("1")},
-		{"an unclaimed link", "c/1", remote, unclaimed.ID, proto.String("1"), proto.String("1")},
+		{"the source of a link", "b/1", remote, link.ID, new("1"), new("a/1")},
+		{"its destination", "a/1", remote, link.ID, nil, new("b/1")},
+		{"a link of others", "c/1", remote, link.ID, new("1"), new("1")},
+		{"an unclaimed link", "c/1", remote, unclaimed.ID, new("1"), new("1")},
 		{"an unclaimed link without a word", "c/1", remote, unclaimed.ID, nil, nil},
-		{"an unknown link", "a/1", remote, "strange", proto.String("x"), proto.String("x")},
-		{"no link", "a/1", remote, "", proto.String("x"), proto.String("x")},
-		{"a sibling", "a/1", peer, "", proto.String("2"), proto.String("a/2")},
-		{"a sibling with its full id", "a/1", peer, "", proto.String("a/2"), proto.String("a/2")},
+		{"an unknown link", "a/1", remote, "strange", new("x"), new("x")},
+		{"no link", "a/1", remote, "", new("x"), new("x")},
+		{"a sibling", "a/1", peer, "", new("2"), new("a/2")},
+		{"a sibling with its full id", "a/1", peer, "", new("a/2"), new("a/2")},
 		{"a sibling without a word", "a/1", peer, "", nil, nil},
-		{"a local connection", "a/1", local, "", proto.String("app"), proto.String("app")},
-		{"an edge connection", "a/1", edge, link.ID, proto.String("app"), proto.String("app")},
+		{"a local connection", "a/1", local, "", new("app"), new("app")},
+		{"an edge connection", "a/1", edge, link.ID, new("app"), new("app")},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			entry := func(peer *string) *controllerpb.ConnectionEntry {
-				return &controllerpb.ConnectionEntry{Id: 7, ConnectionType: c.kind, LinkId: proto.String(c.link), PeerNodeId: peer}
+				return &controllerpb.ConnectionEntry{Id: 7, ConnectionType: c.kind, LinkId: new(c.link), PeerNodeId: peer}
 			}
 			nodes := &table{
 				connections: []*controllerpb.ConnectionEntry{entry(c.peer)},

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
@@ -87,7 +85,7 @@ func TestRiskOfAHungNode(t *testing.T) {
 	f, link := twoGroups(t)
 	f.register("b/2", inner())
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_Observed{Observed: &slimcppb.Observed{
-		NodeId: "b/1", Session: f.sessions["b/1"].name, Silent: proto.Bool(true), HungLinks: []string{link.ID},
+		NodeId: "b/1", Session: f.sessions["b/1"].name, Silent: new(true), HungLinks: []string{link.ID},
 	}}})
 	f.wantRisk(t, slimcppb.Reason_REASON_NODE_HUNG, "node b/1 hangs in a dial to http://a-ext:1")
 	f.wantRisk(t, slimcppb.Reason_REASON_NODE_HUNG, "tls_version")

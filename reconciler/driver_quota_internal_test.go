@@ -156,7 +156,7 @@ func TestOnlyTheRequestInFlightKeepsItsQuota(t *testing.T) {
 				d.acquireFullStateQuota(slot.Links, budget/2)
 			}
 			d.slot.Execute(d.sendRequest(slot.Request{
-				Calls: []slot.Call{{Call: southbound.Call{ListRoutes: true}}}, KeepsMemoryQuota: true,
+				Calls: []slot.Call{{ListRoutes: true}}, KeepsMemoryQuota: true,
 				Then: func() slot.Next { return slot.Done(slot.Nothing) },
 			}))
 			if d.yieldUnusedQuota(slot.Links); !fits(budget / 2) {

@@ -64,7 +64,7 @@ func TestReportOfALossDoesNotCountForTheNextConnection(t *testing.T) {
 		d.mirror.GetOrAddLink(link.ID).Number = 1
 		d.mirror.RecordLossReport(link.ID)
 		for number, want := range map[uint64]bool{1: true, 2: false} {
-			listed := &mirror.Link{Connection: mirror.Connection{Number: number}}
+			listed := &mirror.Link{Number: number}
 			if d.lists.recordEndedLinks(view, map[string]*mirror.Link{link.ID: listed}); listed.LossReportedAt.IsZero() == want {
 				t.Errorf("the loss of connection %d counts as reported: %v", number, !want)
 			}

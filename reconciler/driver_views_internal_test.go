@@ -303,7 +303,7 @@ func TestNoChangeIsLostWhileTheLeaderLags(t *testing.T) {
 			other.Counter++
 			l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
 				Session: other, Group: link.DestGroup, Node: "n1",
-				Details: []*slimcppb.ConnectionDetail{{ExternalEndpoint: proto.String(link.DestGroup + "n1:1")}},
+				Details: []*slimcppb.ConnectionDetail{{ExternalEndpoint: new(link.DestGroup + "n1:1")}},
 			}}})
 			l.catchUpSlowly()
 			l.expect(1, link.SourceNode, dials, "the node that has returned is dialled")

@@ -83,7 +83,7 @@ func TestALinkLeavesAnAbsentGatewayThatLacksTheNewestRoute(t *testing.T) {
 		link, gateway := l.pair()
 		l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
 			Session: &slimcppb.SessionName{ReplicaId: "other", BootId: "b", Counter: 1}, Group: link.DestGroup, Node: "n2",
-			Details: []*slimcppb.ConnectionDetail{{ExternalEndpoint: proto.String("sibling:1")}},
+			Details: []*slimcppb.ConnectionDetail{{ExternalEndpoint: new("sibling:1")}},
 		}}})
 		l.apply(time.Now(), &slimcppb.Command{Term: rerouteTerm, Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{
 			Session: gateway, Reason: slimcppb.LossReason_LOSS_REASON_UNREACHABLE,

@@ -76,7 +76,9 @@ func (s *Server) openAuditFile(path string) hclog.Logger {
 	}
 	out := s.stdStreamFor(path)
 	if out == nil {
-		file := &errorLoggingFile{File: logging.File{Path: path, MaxSize: s.settings.Audit.MaxSize}, checkMayWrite: s.replica.CheckMayWrite, logger: s.logger}
+		file := &errorLoggingFile{
+			Path: path, MaxSize: s.settings.Audit.MaxSize, checkMayWrite: s.replica.CheckMayWrite, logger: s.logger,
+		}
 		out, s.audit.files = file, append(s.audit.files, file)
 	}
 	writer := logging.NewWriter(out)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestTrimmedEntriesAndConnectionsCountAgainstTheBoundOfAList(t *testing.T) {
-	w := &answerWaiter{request: request{brief: &brief.Reader{Entries: maxAnswerEntries - 700}}}
+	w := &answerWaiter{brief: &brief.Reader{Entries: maxAnswerEntries - 700}}
 	chunk := &controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_RouteListResponse{RouteListResponse: &controllerpb.RouteListResponse{
 		Entries: []*controllerpb.RouteEntry{{Connections: slices.Repeat([]*controllerpb.ConnectionEntry{{}}, 500)}},
 	}}}

@@ -220,7 +220,7 @@ func (b *logBuffer) lines(words ...string) []string {
 	defer b.mu.Unlock()
 	var found []string
 next:
-	for _, line := range strings.Split(b.text.String(), "\n") {
+	for line := range strings.SplitSeq(b.text.String(), "\n") {
 		for _, word := range words {
 			if !strings.Contains(line, word) {
 				continue next

@@ -132,8 +132,8 @@ func (s *stub) ListNodes(request *controlplanepb.NodeListRequest, stream control
 		{
 			Id: "alpha/gateway-1", Domain: "alpha", Status: controlplanepb.NodeStatus_NODE_STATUS_CONNECTED,
 			Connections: []*controllerpb.ConnectionDetails{
-				{Endpoint: "0.0.0.0:46357", ExternalEndpoint: proto.String("alpha.example:46357"), TlsRequired: true},
-				{Endpoint: "0.0.0.0:1", ExternalEndpoint: proto.String("never-shown:1")},
+				{Endpoint: "0.0.0.0:46357", ExternalEndpoint: new("alpha.example:46357"), TlsRequired: true},
+				{Endpoint: "0.0.0.0:1", ExternalEndpoint: new("never-shown:1")},
 			},
 		},
 		{
@@ -142,7 +142,7 @@ func (s *stub) ListNodes(request *controlplanepb.NodeListRequest, stream control
 		},
 		{
 			Id: "empty-endpoint", Domain: "", Status: controlplanepb.NodeStatus_NODE_STATUS_UNSPECIFIED,
-			Connections: []*controllerpb.ConnectionDetails{{Endpoint: "10.0.0.9:1", ExternalEndpoint: proto.String("")}},
+			Connections: []*controllerpb.ConnectionDetails{{Endpoint: "10.0.0.9:1", ExternalEndpoint: new("")}},
 		},
 		{Id: "naïve/n", Domain: "naïve"},
 	} {
@@ -168,16 +168,16 @@ func connections() []*controllerpb.ConnectionEntry {
 	return []*controllerpb.ConnectionEntry{
 		{
 			Id: 4, ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE,
-			LinkId: proto.String("0198c0de-0000-7000-8000-000000000001"), PeerNodeId: proto.String("beta/b"),
+			LinkId: new("0198c0de-0000-7000-8000-000000000001"), PeerNodeId: new("beta/b"),
 		},
 		{Id: 5, ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_LOCAL},
 		{
 			Id: math.MaxUint64, ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_PEER,
-			Direction: controllerpb.ConnectionDirection_CONNECTION_DIRECTION_INCOMING, PeerNodeId: proto.String("alpha/gateway-2"),
+			Direction: controllerpb.ConnectionDirection_CONNECTION_DIRECTION_INCOMING, PeerNodeId: new("alpha/gateway-2"),
 		},
 		{
 			Id: 7, ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_EDGE,
-			Direction: controllerpb.ConnectionDirection_CONNECTION_DIRECTION_INCOMING, PeerNodeId: proto.String("ignored"), LinkId: proto.String(""),
+			Direction: controllerpb.ConnectionDirection_CONNECTION_DIRECTION_INCOMING, PeerNodeId: new("ignored"), LinkId: new(""),
 		},
 	}
 }

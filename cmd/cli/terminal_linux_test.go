@@ -70,7 +70,7 @@ func TestProgressIsForTerminals(t *testing.T) {
 	isolate(t)
 	t.Setenv("TERM", "xterm")
 	state := savedState(t)
-	options := Options{Server: serve(t, &defaultFleet{fleetStub{stub: stub{snapshot: state}, moving: 3}})}
+	options := Options{Server: serve(t, &defaultFleet{fleetStub{snapshot: state, moving: 3}})}
 	for _, c := range [][2]string{
 		{"snapshot save s", fmt.Sprintf(`\rSaving: %d B\r +\rSaved s`, len(state))},
 		{"snapshot restore s", fmt.Sprintf(`\rRestoring: %d B of %[1]d B sent\r +\rRestored s`, len(state))},

@@ -39,7 +39,7 @@ func TestDetourStaysInItsOwnSegmentWhicheverLinksFail(t *testing.T) {
 			g := platform(pairs...).Bypassing(topology.Bypassed{drained: {Degree: 1}})
 			for members := range strings.FieldsSeq("bi ib bh hb hib ihb bhi hbi") {
 				forest := g.Forest(strings.Split(members, ""))
-				for _, hub := range strings.Split(strings.ReplaceAll(members, "b", ""), "") {
+				for hub := range strings.SplitSeq(strings.ReplaceAll(members, "b", ""), "") {
 					path := forest.Path("b", hub)
 					if joined(g.Segments()[1].Usable(), "b", hub) && (!isClear(g, path) || strings.ContainsAny(strings.Join(path, ""), "ac")) {
 						t.Fatalf("without %v and with %s drained, the channel of %s goes %v", pairs, drained, members, path)

@@ -39,8 +39,7 @@ func TestFiles(t *testing.T) {
 			}
 			if err != nil {
 				same(t, "errors", strings.Split(err.Error(), "\n"), said["error"])
-				var refused config.Errors
-				if errors.As(err, &refused) {
+				if refused, ok := errors.AsType[config.Errors](err); ok {
 					same(t, "warnings", refused.Warnings(), said["warning"])
 				}
 				return

@@ -12,7 +12,7 @@ func TestFromSettingsIsTheSameEachTime(t *testing.T) {
 	settings := Default()
 	settings.RegistrationAuth.Type = RegistrationSharedSecret
 	settings.RegistrationAuth.Secrets = map[string]Secret{}
-	for _, group := range strings.Fields("m a z b y c x d") {
+	for group := range strings.FieldsSeq("m a z b y c x d") {
 		settings.RegistrationAuth.Secrets[group] = Secret("secret of " + group)
 	}
 	want := settings.Fleet()

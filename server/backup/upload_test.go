@@ -274,7 +274,7 @@ func TestNeitherAMissingLeaderNorAStopIsAnErrorOfTheStorage(t *testing.T) {
 
 func TestAReplicaThatIsNoMemberUploadsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := NewUploader(&savingCluster{BusyReplica: snapshottest.BusyReplica{Store: fsm.New()}}, hourly, hclog.NewNullLogger())
+		u := NewUploader(&savingCluster{Store: fsm.New()}, hourly, hclog.NewNullLogger())
 		u.put = func(context.Context, config.S3, string, []byte) error { return nil }
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()

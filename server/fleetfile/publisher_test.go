@@ -143,7 +143,7 @@ func (s *replicatedState) register(group string) {
 	s.t.Helper()
 	s.apply(&slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
 		Session: &slimcppb.SessionName{ReplicaId: "one", BootId: "boot", Counter: s.index}, Group: group, Node: "n",
-		Details:   []*slimcppb.ConnectionDetail{{Endpoint: "10.0.0.1:1", ExternalEndpoint: proto.String(group + ".test:1")}},
+		Details:   []*slimcppb.ConnectionDetail{{Endpoint: "10.0.0.1:1", ExternalEndpoint: new(group + ".test:1")}},
 		TokenHash: []byte("token"), TokenExpiresUnixNanos: time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano(),
 	}}})
 }

@@ -49,7 +49,7 @@ func (s *issuer) RoundTrip(r *http.Request) (*http.Response, error) {
 func (s *issuer) client(log io.Writer) (*TokenCache, Login) {
 	issued := NewTokenCache(hclog.New(&hclog.LoggerOptions{Output: log}))
 	issued.httpClient, s.usedAt = &http.Client{Transport: s}, time.Now()
-	return issued, Login{Type: "oidc", OIDC: OIDC{IssuerURL: "https://issuer.test", ClientID: "site", RefreshToken: "0"}}
+	return issued, Login{Type: "oidc", IssuerURL: "https://issuer.test", ClientID: "site", RefreshToken: "0"}
 }
 
 func keepFreshFor(t *testing.T, length time.Duration, issued *TokenCache, login Login) {

@@ -49,7 +49,7 @@ func newSite(t *testing.T, group, dir string) *site {
 	t.Helper()
 	s := &site{t: t, group: group, secret: "first"}
 	s.Trust = must.Value(New(Options{
-		Settings: Settings{MTLS: true}, Dir: dir, FileMode: 0o640, Logger: hclog.New(&hclog.LoggerOptions{Output: &s.log}),
+		MTLS: true, Dir: dir, FileMode: 0o640, Logger: hclog.New(&hclog.LoggerOptions{Output: &s.log}),
 		Secret: func(context.Context) (string, error) { return s.secret, nil },
 	}))
 	if group == "hub" {

@@ -26,7 +26,7 @@ func newStuckSite(t *testing.T) *stuckSite {
 	s := &stuckSite{t: t, dir: t.TempDir(), secret: "old"}
 	var err error
 	s.Trust, err = New(Options{
-		Settings: Settings{MTLS: true}, Dir: s.dir, FileMode: 0o600, Logger: hclog.NewNullLogger(),
+		MTLS: true, Dir: s.dir, FileMode: 0o600, Logger: hclog.NewNullLogger(),
 		Secret: func(context.Context) (string, error) { return s.secret, nil },
 	})
 	s.check(err)

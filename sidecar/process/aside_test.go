@@ -29,7 +29,7 @@ func directoryWithKey(t *testing.T, name string, mode os.FileMode) Options {
 	if err := os.WriteFile(key, nil, mode); err != nil {
 		t.Fatal(err)
 	}
-	return Options{Dir: dir, Options: sidecar.Options{Logger: hclog.NewNullLogger()}}
+	return Options{Dir: dir, Logger: hclog.NewNullLogger()}
 }
 
 func serveStepAside(options Options) (stop func()) {

@@ -16,7 +16,6 @@ import (
 	"github.com/slim-cp/slim-cp/internal/files/input"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/sidecar"
 	"github.com/slim-cp/slim-cp/southbound/note"
 	"github.com/slim-cp/slim-cp/test/rig/must"
 	testprocess "github.com/slim-cp/slim-cp/test/rig/process"
@@ -95,7 +94,7 @@ func runNode(ctx context.Context, dir, address string) {
 }
 
 func TestCleanStopOutlastsTheSidecarUntilAReplicaHasServedTheNode(t *testing.T) {
-	options := Options{Dir: t.TempDir(), Options: sidecar.Options{Logger: hclog.NewNullLogger()}}
+	options := Options{Dir: t.TempDir(), Logger: hclog.NewNullLogger()}
 	options.saveCleanStop(true)
 	if said := runSite(t, options); !said.GetFollowsCleanStop() {
 		t.Errorf("the registration has the note %v", said)

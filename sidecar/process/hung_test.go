@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/internal/files/filecall"
-	"github.com/slim-cp/slim-cp/sidecar"
 	"github.com/slim-cp/slim-cp/test/rig/hung"
 	testprocess "github.com/slim-cp/slim-cp/test/rig/process"
 )
@@ -31,7 +30,7 @@ func TestAddressesAreUsedWhileTheirFileHangs(t *testing.T) {
 func TestDirectoryThatHangsFailsTheStartAndNotTheStop(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	options := Options{Options: sidecar.Options{Logger: hclog.NewNullLogger()}, Dir: t.TempDir(), Listen: testprocess.Loopback(0)}
+	options := Options{Logger: hclog.NewNullLogger(), Dir: t.TempDir(), Listen: testprocess.Loopback(0)}
 	options.RunInBackground = func(context.Context) {
 		hung.Call(t, options.Dir)
 		stop()

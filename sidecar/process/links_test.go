@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/sidecar"
 	"github.com/slim-cp/slim-cp/sidecar/links"
 	"github.com/slim-cp/slim-cp/sidecar/links/routewait"
 	testprocess "github.com/slim-cp/slim-cp/test/rig/process"
@@ -40,7 +39,7 @@ func TestHubCountsWaitsUnlessTheyAreSwitchedOff(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		admin, page := testprocess.Loopback(testprocess.FreePort(t)), ""
 		err := Run(ctx, Options{
-			Options: sidecar.Options{Logger: hclog.NewNullLogger()}, Dir: t.TempDir(), Listen: testprocess.Loopback(0), Admin: admin,
+			Logger: hclog.NewNullLogger(), Dir: t.TempDir(), Listen: testprocess.Loopback(0), Admin: admin,
 			LinkSettings: links.Settings{MTLS: true, Listen: testprocess.Loopback(0), WaitForRoutes: setting},
 			RunInBackground: func(ctx context.Context) {
 				defer stop()

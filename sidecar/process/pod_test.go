@@ -41,7 +41,7 @@ func TestOnlyTheSecondSidecarOfAPodHasItsNodeRestarted(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		listening, stopped := make(chan struct{}), make(chan error, 1)
 		options := Options{
-			Options: sidecar.Options{Logger: hclog.NewNullLogger()}, Dir: dir,
+			Logger: hclog.NewNullLogger(), Dir: dir,
 			Listen: testprocess.Loopback(0), Admin: testprocess.Loopback(testprocess.FreePort(t)),
 			RunInBackground: func(context.Context) { close(listening) },
 		}

@@ -109,7 +109,7 @@ func (s Surface) Lacks(promised string) (lines []string) {
 			lines = append(lines, subject+" is gone")
 			continue
 		}
-		for _, property := range strings.Fields(properties) {
+		for property := range strings.FieldsSeq(properties) {
 			if !slices.Contains(present, property) {
 				lines = append(lines, subject+" has lost "+property)
 			}

@@ -14,7 +14,7 @@ func TestTrafficLostToADepartedPeerIsReportedAfterAnElection(t *testing.T) {
 	// A new leader reads the lists of a node that has registered within two minutes in any case.
 	const recentRegistration = 125 * s
 	prepare(t)
-	l := startLab(t, variant{drill{layout: layout{fleet: "a1@1 a2@2", sweep: time.Hour}}, plain, standard})
+	l := startLab(t, variant{drill{fleet: "a1@1 a2@2", sweep: time.Hour}, plain, standard})
 	registered, remaining, peer := time.Now(), l.nodes[0], l.nodes[1]
 	peer.app = l.startApp(peer, "agent")
 	l.await("a route to the peer", func() bool { return strings.Contains(l.must("route", "list", "-n", remaining.id()), "agent") })

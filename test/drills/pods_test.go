@@ -30,7 +30,7 @@ const (
 func podDrill(name, pods, diallers string, wanted time.Duration) drill {
 	return drill{
 		name: name, wanted: wanted, watch: podRemoval + 6*s,
-		layout: layout{fleet: pods + " b1@1", links: "ab", talk: "ab", diallers: diallers, pods: "a", names: 19},
+		fleet: pods + " b1@1", links: "ab", talk: "ab", diallers: diallers, pods: "a", names: 19,
 		fault: onGateway("a", func(l *lab, m *machine) {
 			cutPower(l, m)
 			removal := time.AfterFunc(podRemoval, func() { l.slice.set(m, false) })

@@ -51,7 +51,7 @@ var heldDrills = []drill{
 	{name: "held-accepting-sidecar-lost", layout: held(accepting), wanted: 20 * s, only: mutual, fault: onGateway("a", (*lab).killSidecar)},
 	{name: "held-link-silent", layout: held(pair), wanted: 15 * s, only: mutual, fault: forgetLink},
 	// Only the node that dials needs a sidecar to keep a link.
-	{name: "held-mixed-replicas-down", layout: layout{fleet: "a1@1 b1@2", links: "ab", talk: "ab", diallers: "a", sidecars: "a"}, wanted: noLoss, fault: replicasDown(20 * s)},
+	{name: "held-mixed-replicas-down", fleet: "a1@1 b1@2", links: "ab", talk: "ab", diallers: "a", sidecars: "a", wanted: noLoss, fault: replicasDown(20 * s)},
 }
 
 const allGroups = "abcdefghijklmnopqrstuvwxyz"

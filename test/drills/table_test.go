@@ -124,27 +124,26 @@ var drills = []drill{
 	},
 	{
 		// The caller has no link with the site, so only slim-cp can take its route away.
-		name: "8-site-killed", layout: layout{fleet: "a1@1 b1@2 c1@3 h1@1", links: "ah bh ac", service: "bc"},
+		name: "8-site-killed", fleet: "a1@1 b1@2 c1@3 h1@1", links: "ah bh ac", service: "bc",
 		wanted: 12 * s, sporadic: true, fault: onGateway("b", kill), // departure_grace and 2 s
 	},
 	{
-		name: "9-link-moves", layout: layout{fleet: "a1@1 h1@1 h2@2 h3@3", links: "ah", talk: "ah", diallers: "a", shared: "h"},
+		name: "9-link-moves", fleet: "a1@1 h1@1 h2@2 h3@3", links: "ah", talk: "ah", diallers: "a", shared: "h",
 		wanted: 15 * s, profiles: []profile{fast},
 		// The second node resets the connection, and the first one is not told.
 		fault: func(l *lab) { l.net.lead(sharedAddress, l.group("h")[1].host) },
 	},
 	{
-		name: "10-follower-killed", layout: layout{
-			fleet: "a1@2 b1@1 c1@3 d1@1 e1@3 f1@1 g1@3 h1@1 i1@3", links: "ab ac ad ae af ag ah ai", talk: "ab ac ad ae af ag ah ai", diallers: "a",
-		},
+		name:  "10-follower-killed",
+		fleet: "a1@2 b1@1 c1@3 d1@1 e1@3 f1@1 g1@3 h1@1 i1@3", links: "ab ac ad ae af ag ah ai", talk: "ab ac ad ae af ag ah ai", diallers: "a",
 		wanted: 3 * s, wantedFirst: 1500 * time.Millisecond, only: plain, fault: onReplica(2, kill),
 	},
 	{
-		name: "11-haproxy-no-quorum", layout: layout{fleet: "a1@3 b1@3", links: "ab", talk: "ab", haproxy: true}, wanted: noLoss, watch: 30 * s,
+		name: "11-haproxy-no-quorum", fleet: "a1@3 b1@3", links: "ab", talk: "ab", haproxy: true, wanted: noLoss, watch: 30 * s,
 		fault: func(l *lab) { kill(l, l.replicas[0]); kill(l, l.replicas[1]) },
 	},
 	{
-		name: "11-replica-cut-off", layout: layout{fleet: "a1@2 a2@3 b1@1", links: "ab", talk: "ab", diallers: "b", onGateway: true}, wanted: noLoss, watch: 25 * s,
+		name: "11-replica-cut-off", fleet: "a1@2 a2@3 b1@1", links: "ab", talk: "ab", diallers: "b", onGateway: true, wanted: noLoss, watch: 25 * s,
 		before: func(l *lab) { l.asked = l.replicas[0] },
 		fault: func(l *lab) {
 			own := 1 + slices.Index(l.group("a"), l.gateway("a"))

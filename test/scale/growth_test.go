@@ -52,7 +52,7 @@ func BenchmarkHub(b *testing.B) {
 	} {
 		b.Run(form.name, func(b *testing.B) {
 			compare(b, func(b *testing.B, large bool) float64 {
-				r := &run{B: b, scenario: scenario{groups: 150, nodes: 1, replicas: 1}}
+				r := &run{B: b, groups: 150, nodes: 1, replicas: 1}
 				if large {
 					r.groups = 1500
 				}
@@ -81,7 +81,7 @@ func BenchmarkRules(b *testing.B) {
 		}
 	}
 	compare(b, func(b *testing.B, ruled bool) float64 {
-		r := &run{B: b, scenario: scenario{groups: 100, nodes: 1, names: 100, replicas: 1}}
+		r := &run{B: b, groups: 100, nodes: 1, names: 100, replicas: 1}
 		if ruled {
 			r.yaml = settings + "names: {rules: [" + strings.Join(rules, ", ") + "]}\n"
 		}

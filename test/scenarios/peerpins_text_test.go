@@ -226,7 +226,7 @@ func TestSiblingThatConnectedLaterKeepsAChannelWhoseMemberLeavesTheGateway(t *te
 		t.Run(name, func(t *testing.T) {
 			withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
 				var channels []world.Channel
-				for _, text := range strings.Fields("a b c d e f") {
+				for text := range strings.FieldsSeq("a b c d e f") {
 					channels = append(channels, world.NewChannel("room-"+text, "host"))
 				}
 				inAll := func(do func(world.Channel, *simulator.Node), ids ...string) {

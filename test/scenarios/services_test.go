@@ -25,7 +25,7 @@ type serviceMesh struct {
 func newServiceMesh(w *world.World, groups string) serviceMesh {
 	w.SetTopology(world.Segment("all", "*~*"))
 	m := serviceMesh{World: w, nodes: map[string]*simulator.Node{}}
-	for _, group := range strings.Split(groups, "") {
+	for group := range strings.SplitSeq(groups, "") {
 		m.nodes[group] = w.Join(group, "n")
 	}
 	w.Settle()

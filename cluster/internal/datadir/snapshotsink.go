@@ -42,7 +42,7 @@ func (s *snapshotStore) Create(
 	if err := s.folders.addMetaSum(folder, meta); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
-	name := snapshotName{Position: Position{Index: index, Term: term}, id: sink.ID()}
+	name := snapshotName{Index: index, Term: term, id: sink.ID()}
 	sink.finish = sync.OnceValue(func() error { return s.finish(name, sink) }) // The library closes a sink twice.
 	return sink, nil
 }

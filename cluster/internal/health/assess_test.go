@@ -73,9 +73,9 @@ func TestAssessAdvisesARecoveryOnlyIfNothingSpeaksAgainstIt(t *testing.T) {
 }
 
 func TestAFencedReplicaNamesTheLeaderOfTheNewestTerm(t *testing.T) {
-	own := Status{Member: Member{ReplicaID: "a", Voter: true}, Contact: Answers, Corruption: "fenced"}
-	former := Status{Member: Member{ReplicaID: "b", Voter: true}, Contact: Answers, Leader: true, LeaderID: "b", Term: 2}
-	present := Status{Member: Member{ReplicaID: "c", Voter: true}, Contact: Answers, Leader: true, LeaderID: "c", Term: 3}
+	own := Status{ReplicaID: "a", Voter: true, Contact: Answers, Corruption: "fenced"}
+	former := Status{ReplicaID: "b", Voter: true, Contact: Answers, Leader: true, LeaderID: "b", Term: 2}
+	present := Status{ReplicaID: "c", Voter: true, Contact: Answers, Leader: true, LeaderID: "c", Term: 3}
 	for _, members := range [][]Status{{own, former, present}, {own, present, former}} {
 		if leader := Assess(members, Self{ReplicaID: "a", IsFenced: true}).LeaderID; leader != "c" {
 			t.Errorf("with %s polled first, it names %q", members[1].ReplicaID, leader)

@@ -135,8 +135,8 @@ func fullAppend(dataBytes int) *raft.AppendEntriesRequest {
 	address := make([]byte, 512)
 	entry := &raft.Log{Index: most, Term: most, AppendedAt: time.Unix(1<<40, 1).In(time.FixedZone("", 3600)), Data: make([]byte, dataBytes)}
 	return &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: address, Addr: address},
-		Term:      most, PrevLogEntry: most, PrevLogTerm: most, LeaderCommitIndex: most, Entries: slices.Repeat([]*raft.Log{entry}, MaxAppendEntries),
+		ProtocolVersion: 3, ID: address, Addr: address,
+		Term: most, PrevLogEntry: most, PrevLogTerm: most, LeaderCommitIndex: most, Entries: slices.Repeat([]*raft.Log{entry}, MaxAppendEntries),
 	}
 }
 

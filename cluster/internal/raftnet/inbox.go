@@ -97,7 +97,7 @@ func (in inbox) putIf(ctx context.Context, request raft.RPC, stillValid func() b
 	defer func() { <-in.sendPermit }()
 	// Send a no-op first, to wait for the main loop: the library ignores an AppendEntries of term 0,
 	// and receives it only after it has finished the earlier requests.
-	ignored := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	ignored := &raft.AppendEntriesRequest{ProtocolVersion: raft.ProtocolVersionMax}
 	if err := in.handOver(ctx, fireAndForgetRPC(ignored)); err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func (t *memberTransport) Stand(ctx context.Context, leader string, term uint64)
 	// Close the pooled connections, since one may lead to a process that has restarted. A vote request
 	// on it would fail, and the library would not repeat the request before its election timeout.
 	t.CloseStreams()
-	request := fireAndForgetRPC(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
+	request := fireAndForgetRPC(&raft.TimeoutNowRequest{ProtocolVersion: raft.ProtocolVersionMax})
 	return t.inbox.putIf(ctx, request, func() bool { return t.gate.followsInTerm(leader, term) && !t.Connected(leader) }) == nil
 }
 

@@ -28,10 +28,9 @@ func starting(t *testing.T) *Trust {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Trust{Options: Options{
+	return &Trust{
 		BootID: "boot", Advertise: "a:1", Join: []string{"a:1", "join:1"},
-		Dir: dir, Store: fsm.New(), Gate: raftnet.NewGate(raftnet.GateOptions{Dir: dir}),
-	}}
+		Dir: dir, Store: fsm.New(), Gate: raftnet.NewGate(raftnet.GateOptions{Dir: dir})}
 }
 
 func TestWhoMayConnect(t *testing.T) {
@@ -121,7 +120,7 @@ func TestAnInterruptedJoinTakesOnlyItsOwnClustersInvitation(t *testing.T) {
 	for cluster, want := range map[string]string{"c": "b:1", "other": ""} {
 		dir := must.Value(datadir.Open(datadir.Options{Name: "a"}))
 		must.Succeed(t, dir.SetJoiningClusterID("c"))
-		trust := &Trust{Options: Options{Dir: dir}}
+		trust := &Trust{Dir: dir}
 		trust.recordInvitation(&slimcppb.Hello{ClusterId: cluster, Advertise: "b:1", AwaitsSuccessor: true, WantedReplicaId: dir.ReplicaID()})
 		if got := trust.TakeInvitation(); got != want {
 			t.Errorf("cluster %s invites it to %q", cluster, got)

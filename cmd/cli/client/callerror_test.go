@@ -6,8 +6,6 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
 // The words of gRPC's own stay off the screen.
@@ -29,7 +27,7 @@ func TestReasons(t *testing.T) {
 		{codes.Unavailable, reset, "x at h:1: UNAVAILABLE: the call was interrupted"},
 		{codes.Unavailable, "save: rpc error: code = Unavailable desc = no leader", "x at h:1: UNAVAILABLE: save: no leader"},
 	} {
-		asked := newServerPool([]Endpoint{{Endpoint: dial.Endpoint{Address: "h:1"}}}, 0)
+		asked := newServerPool([]Endpoint{{Address: "h:1"}}, 0)
 		asked.timeout = 10 * time.Minute
 		err := (&Client{}).newCallError("x", asked, status.Error(c.code, c.text))
 		if err.Error() != c.want {

@@ -28,7 +28,7 @@ func listenAtLocalSocket(t *testing.T) {
 
 func TestAMissingLocalSocketIsNoReasonToAdviseSudo(t *testing.T) {
 	moveLocalSocket(t)
-	got := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer}})
+	got := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Address: DefaultServer})
 	if hint := got.connectionHint(dial.CallFailure{}, SlimCP); got.Address != DefaultServer || hint != "" {
 		t.Errorf("the command asks %s, with the hint %q", got.Address, hint)
 	}
@@ -37,7 +37,7 @@ func TestAMissingLocalSocketIsNoReasonToAdviseSudo(t *testing.T) {
 func TestTheLocalSocketIsReachedWithoutAProxy(t *testing.T) {
 	listenAtLocalSocket(t)
 	address := "unix://" + LocalSocket
-	got := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer, Proxy: &dial.Proxy{}}})
+	got := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Address: DefaultServer, Proxy: &dial.Proxy{}})
 	if got.Address != address || got.Proxy != nil {
 		t.Errorf("the command asks %s through %v", got.Address, got.Proxy)
 	}
@@ -64,7 +64,7 @@ func TestADeadLocalReplicaIsNamedAndNotReplaced(t *testing.T) {
 	}
 	port.SetUnlinkOnClose(false)
 	_ = port.Close()
-	got := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer}})
+	got := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Address: DefaultServer})
 	if hint := got.connectionHint(dial.CallFailure{}, SlimCP); !got.deadLocalSocket || !strings.Contains(hint, "replica is not running") {
 		t.Errorf("the hint is %q", hint)
 	}
@@ -78,11 +78,11 @@ func TestAFailedCommandSaysWhatRunsOnItsMachine(t *testing.T) {
 	for want, dir := range map[string]*string{"systemctl status slim-cp": &ReplicaDir, "slim-cp sidecar status": &SidecarDir} {
 		moveLocalSocket(t)
 		*dir = t.TempDir()
-		got := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer}})
+		got := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Address: DefaultServer})
 		if hint := got.connectionHint(dial.CallFailure{}, SlimCP); !strings.Contains(hint, want) || strings.Contains(hint, ";") {
 			t.Errorf("the hint is %q, want %q", hint, want)
 		}
-		named := tryLocalSocket(t.Context(), Endpoint{Endpoint: dial.Endpoint{Address: DefaultServer}})
+		named := tryLocalSocket(t.Context(), Endpoint{Address: DefaultServer})
 		if hint := named.connectionHint(dial.CallFailure{}, SlimCP); hint != "" {
 			t.Errorf("the hint for a server that was named is %q", hint)
 		}
@@ -91,7 +91,7 @@ func TestAFailedCommandSaysWhatRunsOnItsMachine(t *testing.T) {
 
 func TestAWaitFindsALocalSocketThatOpensLater(t *testing.T) {
 	moveLocalSocket(t)
-	first := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Endpoint: dial.Endpoint{Address: DefaultServer}})
+	first := tryLocalSocket(t.Context(), Endpoint{isDefault: true, Address: DefaultServer})
 	servers := newServerPool([]Endpoint{first}, time.Second)
 	defer servers.close()
 	if servers.lookForLocalSocket(t.Context()); servers.current().Address != DefaultServer {

@@ -100,7 +100,7 @@ func TestCodecTakesWhatNodesSend(t *testing.T) {
 	for i := range 5000 {
 		incoming := &controllerpb.ConnectionEntry{
 			Id: uint64(i), ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE, ConfigData: "{}",
-			LinkId: proto.String(link), Direction: controllerpb.ConnectionDirection_CONNECTION_DIRECTION_INCOMING, PeerNodeId: proto.String(peer),
+			LinkId: new(link), Direction: controllerpb.ConnectionDirection_CONNECTION_DIRECTION_INCOMING, PeerNodeId: new(peer),
 		}
 		register.Connections = append(register.Connections, incoming)
 		command.RoutesToSet = append(command.RoutesToSet, &controllerpb.Route{Name: name(i)})
@@ -108,7 +108,7 @@ func TestCodecTakesWhatNodesSend(t *testing.T) {
 		bare.Name.NameId, bare.StrName.StrComponent_2 = nil, "a"
 		short.RoutesToDelete = append(short.RoutesToDelete, &controllerpb.Route{Name: bare})
 		list.Entries = append(list.Entries, &controllerpb.RouteEntry{Name: name(i), Connections: []*controllerpb.ConnectionEntry{incoming}})
-		acks.RoutesStatus = append(acks.RoutesStatus, &controllerpb.RouteAck{Route: &controllerpb.Route{Name: name(i), LinkId: proto.String(link)}, Success: true})
+		acks.RoutesStatus = append(acks.RoutesStatus, &controllerpb.RouteAck{Route: &controllerpb.Route{Name: name(i), LinkId: new(link)}, Success: true})
 	}
 	metadata, err := structpb.NewStruct(map[string]any{"region": "eu", "weight": 3, "nested": map[string]any{"k": []any{1, true, "x"}}})
 	if err != nil {

@@ -73,7 +73,7 @@ func decode(wire []byte) (found []frame) {
 			return found
 		}
 		h := read.Header()
-		f := frame{Header: frames.Header{Length: int(h.Length), Type: frames.Type(h.Type), Flags: byte(h.Flags), Stream: h.StreamID}}
+		f := frame{Length: int(h.Length), Type: frames.Type(h.Type), Flags: byte(h.Flags), Stream: h.StreamID}
 		if data, ok := read.(*http2.DataFrame); ok {
 			f.data = string(data.Data())
 		}

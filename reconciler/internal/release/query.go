@@ -56,8 +56,8 @@ func awaitsLossReport(r Pending) bool { return r.Reason == slimcppb.WaitReason_W
 func (b *Coordinator) applySiblingQuery(node *fsm.Node, q *siblingQuery, own []Pending, members map[string]Member) (found []Pending, open bool) {
 	last := q.lastResult.Load()
 	r := Pending{
-		RouteWait: fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_UNREAD, NodeID: node.ID},
-		names:     namesNoLongerServed(b.view, node, last.namesRoutedToNode), deadline: b.queryDeadline(node, q, last),
+		Reason: slimcppb.WaitReason_WAIT_REASON_UNREAD, NodeID: node.ID,
+		names: namesNoLongerServed(b.view, node, last.namesRoutedToNode), deadline: b.queryDeadline(node, q, last),
 	}
 	if q.routesKnown {
 		found = own

@@ -32,7 +32,7 @@ func idleBoard(view *fsm.View) *Coordinator {
 
 func TestAReleaseTakesNothingFromItsOwnNodeOrFromAChannel(t *testing.T) {
 	plan := Plan{pendingReleases: []Pending{{
-		RouteWait: fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, NodeID: "a/1"}, names: onlyName(), deadline: time.Now().Add(time.Hour),
+		Reason: slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, NodeID: "a/1", names: onlyName(), deadline: time.Now().Add(time.Hour),
 	}}}
 	if own, sibling := plan.waitForSiblings("a/1", statetest.Name.Key()), plan.waitForSiblings("a/2", statetest.Name.Key()); own.Left != 0 || sibling.Left <= 0 {
 		t.Errorf("the node waits for %v, and its sibling for %v", own.Left, sibling.Left)
@@ -50,7 +50,7 @@ func TestARemovedLinkIsKeptWhileItsFarEndMayHaveRoutesOverIt(t *testing.T) {
 		for reason, want := range map[slimcppb.WaitReason]bool{
 			slimcppb.WaitReason_WAIT_REASON_OLD_ROUTE: true, slimcppb.WaitReason_WAIT_REASON_UNREAD: true, slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION: false,
 		} {
-			r := Pending{RouteWait: fsm.RouteWait{Reason: reason, NodeID: link.DestNode}, deadline: time.Now().Add(time.Second)}
+			r := Pending{Reason: reason, NodeID: link.DestNode, deadline: time.Now().Add(time.Second)}
 			if reason != slimcppb.WaitReason_WAIT_REASON_UNREAD {
 				r.LinkID, r.names = link.ID, onlyName()
 			}

@@ -18,8 +18,8 @@ func (offering) Offers(fsm.NameKey) bool { return true }
 func TestALinkIsKeptForASiblingWithARevokedNameUntilTheWaitEnds(t *testing.T) {
 	withSource(t, func(t *testing.T, _ Node, view *fsm.View, link *fsm.Link) {
 		releases := []Pending{{
-			RouteWait: fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, NodeID: link.SourceNode, LinkID: link.ID},
-			names:     onlyName(), deadline: time.Now().Add(KeepaliveTimeout),
+			Reason: slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, NodeID: link.SourceNode, LinkID: link.ID,
+			names: onlyName(), deadline: time.Now().Add(KeepaliveTimeout),
 		}}
 		sibling := fsm.NodeID(link.SourceGroup, "x")
 		plan := planGroup(view, releases, map[string]Member{sibling: offering{}})

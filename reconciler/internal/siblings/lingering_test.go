@@ -38,7 +38,7 @@ func TestAPresentSiblingMayOfferNamesOverARemovedLink(t *testing.T) {
 	apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
 		Session: host, Sequence: 1, Changes: []*slimcppb.NameChange{{Name: name.Proto()}},
 	}}})
-	begun := &groupPoll{Options: Options{Store: store}, group: "a", view: store.View(), skippedNames: map[fsm.Name]bool{}}
+	begun := &groupPoll{Store: store, group: "a", view: store.View(), skippedNames: map[fsm.Name]bool{}}
 	if !begun.isUnchangedDuringPoll(name) {
 		t.Error("a name at rest is not judged")
 	}

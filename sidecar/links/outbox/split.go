@@ -60,7 +60,7 @@ func (s *splitter) split(p []byte, handle func(unit) error) (err error) {
 }
 
 func handleData(piece frames.Piece, handle func(unit) error) error {
-	u := unit{Header: frames.Header{Type: frames.Data, Stream: piece.Stream}}
+	u := unit{Type: frames.Data, Stream: piece.Stream}
 	if piece.Part == frames.Payload {
 		u.Length, u.bytes = len(piece.Bytes), piece.Bytes
 	}

@@ -41,7 +41,7 @@ func (v value) chooseAdminEndpoint(c *Config) {
 	for _, other := range taken {
 		if _, port, err := net.SplitHostPort(other.Address); err == nil && other.Network == "tcp" && port == defaultAdminPort {
 			c.Admin.Enabled = false
-			v.warn("port " + defaultAdminPort + " is another listener's, so there is no admin listener: name another endpoint in admin.endpoint")
+			v.Warn("port " + defaultAdminPort + " is another listener's, so there is no admin listener: name another endpoint in admin.endpoint")
 			return
 		}
 	}

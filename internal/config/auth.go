@@ -62,7 +62,7 @@ func (a *Auth) decode(v value) {
 		found.applySPIREDefaults(&a.SPIRE)
 	}
 	if a.Policy != (Policy{}) {
-		v.unsupportedSettings = append(v.unsupportedSettings, found.keys["policy"].problem("a policy for tokens is not served by this version: accepted: no such key"))
+		v.unsupportedSettings = append(v.unsupportedSettings, found.keys["policy"].Problem("a policy for tokens is not served by this version: accepted: no such key"))
 	}
 }
 
@@ -94,13 +94,13 @@ func (j *JWT) keys() table {
 // warnAboutJWT warns about JWT settings that have no effect, and about a missing audience.
 func (o object) warnAboutJWT(j JWT) {
 	if j.Key.Type == keyTypeDecoding && len(j.Audience) == 0 && !o.hasErrorsAt("claims") {
-		o.warn("no claims.audience: tokens that name an audience are not accepted, and nodes with such tokens wait: write claims: {audience: [NAME]}")
+		o.Warn("no claims.audience: tokens that name an audience are not accepted, and nodes with such tokens wait: write claims: {audience: [NAME]}")
 	}
 	if j.SubjectBinding != BindingOff && j.Key.Format != "jwks" {
-		o.keys["subject_binding"].warn("no effect: only the keys of a file of the format jwks have owners")
+		o.keys["subject_binding"].Warn("no effect: only the keys of a file of the format jwks have owners")
 	}
 	if j.CAFile != "" && j.Key.Type == keyTypeDecoding {
-		o.keys["ca_file"].warn("no effect: the issuer is asked only with a key of the type " + keyTypeAutoresolve)
+		o.keys["ca_file"].Warn("no effect: the issuer is asked only with a key of the type " + keyTypeAutoresolve)
 	}
 }
 
@@ -135,7 +135,7 @@ func (k *JWTKey) decode(v value) {
 	material := func(v value) {
 		v.decodeMap(fields{"data": secret(&k.Data), "file": filePath(&k.File, acceptedFile)})
 		if (k.Data == "") == (k.File == "") {
-			v.fail("accepted: one of data, file")
+			v.Fail("accepted: one of data, file")
 		}
 	}
 	given := fields{
@@ -147,7 +147,7 @@ func (k *JWTKey) decode(v value) {
 	k.Type = kind
 	switch kind {
 	case "encoding":
-		found.keys["type"].fail("an encoding key is for those who make tokens: accepted: " + acceptedJWTKey)
+		found.keys["type"].Fail("an encoding key is for those who make tokens: accepted: " + acceptedJWTKey)
 	case keyTypeDecoding:
 		found.require("algorithm", strings.Join(slices.Sorted(maps.Keys(algorithms)), ", "))
 		found.require("key", "a map with one of data, file")
@@ -226,7 +226,7 @@ func (p *Policy) decode(v value) {
 		"cel":       nonEmptyStr(&p.CEL, "an expression"),
 	})
 	if found.isMap && len(found.keys) != 1 {
-		v.fail("accepted: one of rego, rego_file, cel")
+		v.Fail("accepted: one of rego, rego_file, cel")
 	}
 }
 
@@ -272,7 +272,7 @@ func (o object) applySPIREDefaults(s *SPIRE) {
 	if path := os.Getenv(agentSocketEnv); path != "" {
 		socket = fmt.Sprintf("is %q", path)
 	}
-	o.warn(fmt.Sprintf("no socket_path: the SPIRE agent's socket is that of %s, which %s", agentSocketEnv, socket))
+	o.Warn(fmt.Sprintf("no socket_path: the SPIRE agent's socket is that of %s, which %s", agentSocketEnv, socket))
 }
 
 // spireKeys returns the keys of the type spire, which are each replica's own. The text of
@@ -304,18 +304,18 @@ func (r *RegistrationAuth) decode(v value) {
 func groupSecrets(r *RegistrationAuth) decodeFunc {
 	return func(v value) {
 		o := v.readObject()
-		v.problems = append(v.problems, o.syntaxProblems...)
+		v.Problems = append(v.Problems, o.syntaxProblems...)
 		r.Secrets = make(map[string]Secret, len(o.keys))
 		for _, group := range o.keyOrder {
 			var secrets []Secret
 			each := func(item value) { secrets = append(secrets, item.groupSecret()) }
 			switch item := o.keys[group]; {
 			case !validGroup(group) || strings.Contains(group, ":") || strings.ContainsFunc(group, unicode.IsSpace):
-				item.fail("no token can name this group: accepted: " + acceptedSecretGroup)
-			case item.node.Kind != yaml.SequenceNode:
+				item.Fail("no token can name this group: accepted: " + acceptedSecretGroup)
+			case item.Node.Kind != yaml.SequenceNode:
 				r.Secrets[group] = item.groupSecret()
-			case len(item.node.Content) != 2:
-				item.fail(fmt.Sprintf("value %s: accepted: a secret, or a list of the new and the old one", hidden))
+			case len(item.Node.Content) != 2:
+				item.Fail(fmt.Sprintf("value %s: accepted: a secret, or a list of the new and the old one", hidden))
 			default:
 				item.list("two secrets", each)
 				if r.OldSecrets == nil {
@@ -328,19 +328,19 @@ func groupSecrets(r *RegistrationAuth) decodeFunc {
 }
 
 func (v value) groupSecret() Secret {
-	text, ok := v.text()
+	text, ok := v.Text()
 	switch {
-	case text == Keep && v.originalText[v.node] == "": // The keyword "keep" counts only if it is written in the file, not if a reference yields it.
+	case text == Keep && !v.HasReference(): // The keyword "keep" counts only if it is written in the file, not if a reference yields it.
 		return Keep
 	case !ok || len(text) < minSecretLength:
-		v.fail(fmt.Sprintf("value %s: accepted: a string of at least %d bytes", hidden, minSecretLength))
+		v.Fail(fmt.Sprintf("value %s: accepted: a string of at least %d bytes", hidden, minSecretLength))
 		return ""
 	}
 	if warning := input.WhitespaceWarning(input.TrimBOMAndNewline(text)); warning != "" {
-		v.warn("the secret " + warning)
+		v.Warn("the secret " + warning)
 	}
 	if strings.HasPrefix(text, input.BOM) && len(input.TrimBOMAndNewline(text)) >= minSecretLength {
-		v.warn("the secret begins with a byte order mark: tokens made with it and without it are accepted")
+		v.Warn("the secret begins with a byte order mark: tokens made with it and without it are accepted")
 	}
 	return Secret(text)
 }

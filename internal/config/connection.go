@@ -12,7 +12,7 @@ import (
 // connectionKeys returns the keys of enforce_node_connection.
 func (c *Config) connectionKeys() table {
 	return slices.Concat(c.EnforceNodeConnection.keys(), table{{
-		name: "groups", decode: optional(groupConnections(&c.GroupConnections)),
+		name: "groups", isOwn: true, decode: optional(groupConnections(&c.GroupConnections)),
 		byDefault: "none", meaning: "`{GROUP: {…}}` with the four keys above, for [the links of one group](#settings-of-links)",
 	}})
 }
@@ -22,23 +22,23 @@ func (c *Config) connectionKeys() table {
 func groupConnections(to *map[string]EnforceNodeConnection) decodeFunc {
 	return func(v value) {
 		o := v.readObject()
-		v.problems = append(v.problems, o.syntaxProblems...)
+		v.Problems = append(v.Problems, o.syntaxProblems...)
 		*to = make(map[string]EnforceNodeConnection, len(o.keys))
 		for _, group := range o.keyOrder {
 			item := o.keys[group]
 			if !validGroup(group) {
-				item.fail("no group has this name: accepted: " + acceptedGroup)
+				item.Fail("no group has this name: accepted: " + acceptedGroup)
 				continue
 			}
 			var e EnforceNodeConnection
-			before := len(v.problems)
+			before := len(v.Problems)
 			found := item.decodeStrictMap(e.keys().fields())
 			switch {
-			case len(v.problems) > before:
+			case len(v.Problems) > before:
 			case found.hasValue("test_dials") && !e.NoTestDials:
-				found.keys["test_dials"].rejectValue("false: a group can only turn test dials off", true)
+				found.keys["test_dials"].Reject("false: a group can only turn test dials off", true)
 			case e == EnforceNodeConnection{}:
-				item.fail("no setting: accepted: one or more of backoff, keepalive, test_dials, timeout")
+				item.Fail("no setting: accepted: one or more of backoff, keepalive, test_dials, timeout")
 			default:
 				(*to)[group] = e
 			}
@@ -61,7 +61,7 @@ func (e *EnforceNodeConnection) keys() table {
 		meaning: "of the dialling end of each link: `tcp_keepalive`, `http2_keepalive`, `timeout`, " +
 			"`keep_alive_while_idle`. `off` leaves it to the node",
 	}, {
-		name: "test_dials", decode: optional(e.decodeTestDials),
+		name: "test_dials", isOwn: true, decode: optional(e.decodeTestDials),
 		byDefault: "`true`",
 		meaning: "a node retries a TLS link for ever and does nothing else meanwhile, " +
 			"so first check that the endpoint answers; `false` for nodes whose own file names a proxy",
@@ -77,12 +77,12 @@ func milliseconds(to **uint32) decodeFunc {
 
 func (e *EnforceNodeConnection) decodeKeepalive(v value) {
 	switch {
-	case v.node.Kind != yaml.ScalarNode:
+	case v.Node.Kind != yaml.ScalarNode:
 		e.Keepalive = nodeKeepalive(v)
-	case strings.EqualFold(v.node.Value, "off"), strings.EqualFold(v.node.Value, "false"): // tools rewrite off to false
+	case strings.EqualFold(v.Node.Value, "off"), strings.EqualFold(v.Node.Value, "false"): // tools rewrite off to false
 		e.NoKeepalive = true
 	default:
-		v.rejectValue("off, or a mapping with tcp_keepalive, http2_keepalive, timeout, keep_alive_while_idle", true)
+		v.Reject("off, or a mapping with tcp_keepalive, http2_keepalive, timeout, keep_alive_while_idle", true)
 	}
 }
 

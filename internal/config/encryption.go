@@ -36,10 +36,10 @@ func (c *Config) decodeEncryption(v value) {
 func encryptionKeys(keys *[]Secret) decodeFunc {
 	return func(v value) {
 		v.list(acceptedEncryptionKeys, func(item value) {
-			text, _ := item.text()
+			text, _ := item.Text()
 			key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
 			if err != nil || len(key) != encryptionKeyBytes {
-				item.fail(`not a key: accepted: 32 bytes in base64, as "openssl rand -base64 32" prints them`)
+				item.Fail(`not a key: accepted: 32 bytes in base64, as "openssl rand -base64 32" prints them`)
 			}
 			*keys = append(*keys, Secret(key))
 		})

@@ -90,11 +90,11 @@ func (e Endpoint) canonicalKey() (string, bool) {
 // unixEndpoint decodes the endpoint of a Unix socket into its path.
 func unixEndpoint(to *string) func(value) {
 	return func(v value) {
-		text, _ := v.text()
+		text, _ := v.Text()
 		if endpoint, ok := parseEndpoint(text); ok && endpoint.Network == "unix" {
 			*to = endpoint.Address
 		} else {
-			v.fail(fmt.Sprintf("value %s: accepted: unix:///PATH", v.quotedSource()))
+			v.Fail(fmt.Sprintf("value %s: accepted: unix:///PATH", v.QuotedSource()))
 		}
 	}
 }

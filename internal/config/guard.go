@@ -56,12 +56,12 @@ func (o object) checkGuard(c *Config) {
 
 // isMeantAsGuard reports whether an unknown key looks like the guard section, misspelled or at the wrong depth.
 func isMeantAsGuard(key string, child value) bool {
-	if strings.HasPrefix(key, "x-") || child.node.Anchor != "" || child.node.Kind != yaml.MappingNode {
+	if strings.HasPrefix(key, "x-") || child.Node.Anchor != "" || child.Node.Kind != yaml.MappingNode {
 		return false
 	}
 	var hasTrusted, hasMode bool
-	for i := 0; i < len(child.node.Content); i += 2 {
-		name := normalizeKey(child.node.Content[i].Value)
+	for i := 0; i < len(child.Node.Content); i += 2 {
+		name := normalizeKey(child.Node.Content[i].Value)
 		hasTrusted, hasMode = hasTrusted || name == "trusted", hasMode || name == "mode"
 	}
 	hasBoth, hasEither := hasTrusted && hasMode, hasTrusted || hasMode

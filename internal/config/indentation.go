@@ -16,12 +16,12 @@ var topLevelSections = []string{"database", "northbound", "southbound", "topolog
 
 // indentationHint returns where an unknown key of this map belongs if only its indentation is wrong, and else "".
 func (v value) indentationHint(key string, child value) string {
-	if isRemark(key) || child.node.Anchor != "" || key == "services" {
+	if isRemark(key) || child.Node.Anchor != "" || key == "services" {
 		return ""
 	}
 	isMissing := func(section string) bool { return !v.topLevel.hasValue(section) }
-	isNested := child.node.Kind != yaml.ScalarNode
-	if v.path != "" {
+	isNested := child.Node.Kind != yaml.ScalarNode
+	if v.Path != "" {
 		if isNested && slices.Contains(topLevelSections, key) && isMissing(key) {
 			return "it belongs at the top level"
 		}

@@ -30,11 +30,11 @@ func decodedKeys() []string {
 		for key, decodeKey := range known {
 			below := input.KeyPath(listIndex.ReplaceAllString(path, ""), key)
 			paths = append(paths, below)
-			decodeKey(value{d, empty, below})
-			decodeKey(value{d, list, below})
+			decodeKey(value{d, d.At(below, empty)})
+			decodeKey(value{d, d.At(below, list)})
 		}
 	}
-	value{d, empty, ""}.decodeConfig(Default())
+	value{d, d.At("", empty)}.decodeConfig(Default())
 	slices.Sort(paths)
 	return slices.Compact(paths)
 }

@@ -96,9 +96,9 @@ func (l *Limits) keys() table {
 // mebibytes decodes a size into bytes. A number without a unit is in MiB.
 func mebibytes(to *int, low, high int64) decodeFunc {
 	return func(v value) {
-		size, ok := parseSize(v.node.Value, mebibyte)
+		size, ok := parseSize(v.Node.Value, mebibyte)
 		if !ok || size < low*mebibyte || size > high*mebibyte {
-			v.rejectValue(fmt.Sprintf("a whole number of MiB from %d to %d, such as %d or %[3]dMiB", low, high, *to/mebibyte), true)
+			v.Reject(fmt.Sprintf("a whole number of MiB from %d to %d, such as %d or %[3]dMiB", low, high, *to/mebibyte), true)
 			return
 		}
 		*to = int(size)
@@ -108,9 +108,9 @@ func mebibytes(to *int, low, high int64) decodeFunc {
 // byteSize decodes a size. A number without a unit is in bytes.
 func byteSize(to *uint64, low, high int64) decodeFunc {
 	return func(v value) {
-		size, ok := parseSize(v.node.Value, 1)
+		size, ok := parseSize(v.Node.Value, 1)
 		if !ok || size < low || size > high {
-			v.rejectValue(fmt.Sprintf("a whole number from %d to %d, or a size such as %dMiB", low, high, *to/mebibyte), true)
+			v.Reject(fmt.Sprintf("a whole number from %d to %d, or a size such as %dMiB", low, high, *to/mebibyte), true)
 			return
 		}
 		*to = uint64(size) //nolint:gosec // It is not negative.
@@ -133,13 +133,13 @@ func parseSize(text string, unit int64) (int64, bool) {
 func networks(to *[]netip.Prefix) decodeFunc {
 	return func(v value) {
 		v.list("a list of IP addresses or CIDR ranges", func(item value) {
-			text, _ := item.text()
+			text, _ := item.Text()
 			if address, err := netip.ParseAddr(text); err == nil {
 				*to = append(*to, netip.PrefixFrom(address.Unmap(), address.Unmap().BitLen()))
 			} else if prefix, err := netip.ParsePrefix(text); err == nil {
 				*to = append(*to, prefix)
 			} else {
-				item.rejectValue("an IP address or a CIDR range", true)
+				item.Reject("an IP address or a CIDR range", true)
 			}
 		})
 	}

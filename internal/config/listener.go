@@ -21,22 +21,22 @@ const maxListeners = 1000
 func listeners(to *[]Listener, keysOf func(*Listener) table) decodeFunc {
 	return func(v value) {
 		switch {
-		case v.isNull():
-		case v.node.Kind == yaml.SequenceNode && len(v.node.Content) == 0:
+		case v.IsNull():
+		case v.Node.Kind == yaml.SequenceNode && len(v.Node.Content) == 0:
 			onlyThisHost := ""
 			if (*to)[0].OnlyThisHost {
 				onlyThisHost = ", for this machine alone"
 			}
-			v.fail("an empty list: accepted: at least one listener; without the key there is one on " + (*to)[0].Endpoint.String() + onlyThisHost)
-		case v.node.Kind == yaml.SequenceNode && len(v.node.Content) > maxListeners:
-			v.rejectValue(fmt.Sprintf("at most %d listeners", maxListeners), false)
-		case v.node.Kind == yaml.SequenceNode:
+			v.Fail("an empty list: accepted: at least one listener; without the key there is one on " + (*to)[0].Endpoint.String() + onlyThisHost)
+		case v.Node.Kind == yaml.SequenceNode && len(v.Node.Content) > maxListeners:
+			v.Reject(fmt.Sprintf("at most %d listeners", maxListeners), false)
+		case v.Node.Kind == yaml.SequenceNode:
 			*to = nil
 			v.list("", func(item value) { *to = append(*to, item.listener(keysOf)) })
-		case v.node.Kind == yaml.MappingNode:
+		case v.Node.Kind == yaml.MappingNode:
 			*to = []Listener{v.listener(keysOf)}
 		default:
-			v.rejectValue("a listener {endpoint: …, tls: …}, or a list of them", false)
+			v.Reject("a listener {endpoint: …, tls: …}, or a list of them", false)
 		}
 	}
 }
@@ -63,21 +63,21 @@ func northboundKeys(l *Listener) table {
 	}, {
 		name: "auth", decode: l.Auth.decode, below: l.Auth.keys(), startOnly: &l.Auth,
 	}, {
-		name: "roles", decode: optional(roles(&l.Roles)), northboundOnly: true,
+		name: "roles", isOwn: true, decode: optional(roles(&l.Roles)), northboundOnly: true,
 		byDefault: "none",
 		meaning: "who has the [role](security.md#roles) `reader`, `operator` or `admin`, " +
 			"each as `{names: [NAME], claims: {CLAIM: [VALUE]}}`",
 	}, {
-		name: "allow_anonymous_admin", decode: boolean(&l.AllowAnonymousAdmin), startOnly: &l.AllowAnonymousAdmin,
+		name: "allow_anonymous_admin", isOwn: true, decode: boolean(&l.AllowAnonymousAdmin), startOnly: &l.AllowAnonymousAdmin,
 		northboundOnly: true,
 		byDefault:      "`false`", meaning: "`true`: callers who prove nothing may do everything",
 	}, {
-		name: "proxies", decode: networks(&l.Proxies), startOnly: &l.Proxies,
+		name: "proxies", isOwn: true, decode: networks(&l.Proxies), startOnly: &l.Proxies,
 		byDefault: "none",
 		meaning: "IP addresses or CIDR ranges of [load balancers](security.md#behind-a-load-balancer); " +
 			"limits per host do not apply to them",
 	}, {
-		name: "proxy_protocol", decode: boolean(&l.ProxyProtocol), startOnly: &l.ProxyProtocol,
+		name: "proxy_protocol", isOwn: true, decode: boolean(&l.ProxyProtocol), startOnly: &l.ProxyProtocol,
 		byDefault: "`false`", meaning: "`true`: these proxies send the PROXY protocol, version 1 or 2",
 	}, {
 		name: "keepalive", decode: optional(l.Keepalive.keys().decode), below: l.Keepalive.keys(),
@@ -94,10 +94,10 @@ func northboundKeys(l *Listener) table {
 
 func (v value) listener(keysOf func(*Listener) table) Listener {
 	l := Listener{
-		Key:       v.path,
+		Key:       v.Path,
 		TLS:       ServerTLS{Version: TLS13},
 		Auth:      Auth{Type: AuthNone},
-		Keepalive: defaultKeepalive(v.path),
+		Keepalive: defaultKeepalive(v.Path),
 	}
 	known := ignoredListenerFields()
 	maps.Copy(known, keysOf(&l).fields())
@@ -246,12 +246,12 @@ func sourceType(kind string) SourceType {
 // checkTransport rejects TLS settings with which a listener could not start, and warns about
 // contradictory settings.
 func (o object) checkTransport(l Listener) {
-	key := input.KeyPath(o.path, "tls")
+	key := input.KeyPath(o.Path, "tls")
 	certified := l.TLS.Source.Type != SourceNone
 	switch {
 	case l.TLS.Insecure:
 		if certified || l.TLS.ClientCA.Type != SourceNone {
-			o.keys["tls"].warn("the certificates are not used: insecure: true means plaintext")
+			o.keys["tls"].Warn("the certificates are not used: insecure: true means plaintext")
 		}
 	case l.Endpoint.Network == "unix":
 		o.failAt("tls", fmt.Sprintf("no TLS on a unix socket: accepted: %s.insecure: true", key))
@@ -263,6 +263,6 @@ func (o object) checkTransport(l Listener) {
 
 // hasErrorsAt reports whether an error was recorded for a key or any of its subkeys.
 func (o object) hasErrorsAt(key string) bool {
-	prefix := input.KeyPath(o.path, key)
-	return slices.ContainsFunc(o.problems, func(p input.Problem) bool { return p.Key == prefix || strings.HasPrefix(p.Key, prefix+".") })
+	prefix := input.KeyPath(o.Path, key)
+	return slices.ContainsFunc(o.Problems, func(p input.Problem) bool { return p.Key == prefix || strings.HasPrefix(p.Key, prefix+".") })
 }

@@ -76,14 +76,14 @@ type misplacedKey struct {
 func (v value) securitySectionMeantBy(key string, node *yaml.Node) (securitySection, bool) {
 	// Skip top-level sections with a YAML anchor, which exist to be reused, and "services", which
 	// belongs to a node's file.
-	if node.Anchor != "" && v.path == "" || strings.HasPrefix(key, "x-") || key == "services" || isEmptyOrDisabled(node) {
+	if node.Anchor != "" && v.Path == "" || strings.HasPrefix(key, "x-") || key == "services" || isEmptyOrDisabled(node) {
 		return securitySection{}, false
 	}
 	if p, ok := securitySectionBelow(key, node); ok {
 		return p, true
 	}
-	if section := listIndex.ReplaceAllString(v.path, ""); section != "northbound" && section != "southbound" {
-		return findSecuritySection(func(p securitySection) bool { return v.path == "" && p.matchesKey(key) })
+	if section := listIndex.ReplaceAllString(v.Path, ""); section != "northbound" && section != "southbound" {
+		return findSecuritySection(func(p securitySection) bool { return v.Path == "" && p.matchesKey(key) })
 	}
 	return findSecuritySection(func(p securitySection) bool {
 		names := fields{}
@@ -155,10 +155,10 @@ func (p securitySection) correctPathHint(path string) string {
 // decoded first.
 func (d *decoder) reportMisplacedKeys(c *Config) {
 	for _, m := range d.misplacedKeys {
-		if m.isMissing(c, m.path) {
-			m.fail("unknown key, without which a port is unprotected" + m.correctPathHint(m.path))
+		if m.isMissing(c, m.Path) {
+			m.Fail("unknown key, without which a port is unprotected" + m.correctPathHint(m.Path))
 		} else {
-			m.warn("unknown key, ignored" + m.correctPathHint(m.path))
+			m.Warn("unknown key, ignored" + m.correctPathHint(m.Path))
 		}
 	}
 }

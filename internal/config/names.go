@@ -94,14 +94,14 @@ func (n *Names) keys() table {
 // decode decodes the name rules. An unknown key is an error, since ignoring it could leave a rule open
 // to every group.
 func (n *Names) decode(v value) {
-	before := len(v.problems)
+	before := len(v.Problems)
 	found := v.decodeStrictMap(n.keys().fields())
-	if len(v.problems) > before {
+	if len(v.Problems) > before {
 		return
 	}
 	report := func(problems []namerules.Problem, indexes []int) {
 		for _, problem := range problems[:min(len(problems), maxProblems)] {
-			rule := found.keys["rules"].item(indexes[problem.RuleIndex]).readObject()
+			rule := value{v.decoder, found.keys["rules"].Item(indexes[problem.RuleIndex])}.readObject()
 			rule.failAt(problem.Key, problem.Err.Error())
 		}
 	}
@@ -112,7 +112,7 @@ func (n *Names) decode(v value) {
 }
 
 func (n *Names) decodeRules(v value) {
-	if !v.isNull() {
+	if !v.IsNull() {
 		n.Rules = []NameRule{}
 	}
 	v.list("a list of rules {match: …, announce: […]}", func(item value) { n.Rules = append(n.Rules, item.nameRule()) })
@@ -135,8 +135,8 @@ func (v value) nameRule() (rule NameRule) {
 func ruleGroups(to *[]string) decodeFunc {
 	const accepted = `a list of groups, [] for none, or ["*"] for every group`
 	return func(v value) {
-		if v.isNull() { // null is ambiguous: it could mean no group or every group
-			v.rejectValue(accepted, false)
+		if v.IsNull() { // null is ambiguous: it could mean no group or every group
+			v.Reject(accepted, false)
 			return
 		}
 		*to = []string{}

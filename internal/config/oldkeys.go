@@ -65,12 +65,12 @@ func isFatalOldKey(path string) bool {
 // reportOldKey reports a key of upstream's control plane before 1.5 with its replacement. For a section
 // it reports each old subkey instead. It returns false if the key is not an old key.
 func (v value) reportOldKey() bool {
-	replacement, ok := replacementKey(v.path)
+	replacement, ok := replacementKey(v.Path)
 	if !ok {
 		return false
 	}
 	below := false
-	if v.node.Kind == yaml.MappingNode {
+	if v.Node.Kind == yaml.MappingNode {
 		o := v.readObject()
 		for _, key := range o.keyOrder {
 			below = o.keys[key].reportOldKey() || below
@@ -79,9 +79,9 @@ func (v value) reportOldKey() bool {
 	if below {
 		return true
 	}
-	problem := v.problem("a key of the control plane before 1.5, no longer read: write " + replacement)
-	if isFatalOldKey(v.path) {
-		v.problems = append(v.problems, problem)
+	problem := v.Problem("a key of the control plane before 1.5, no longer read: write " + replacement)
+	if isFatalOldKey(v.Path) {
+		v.Problems = append(v.Problems, problem)
 		v.hasFatalOldKey = true
 	} else {
 		v.oldLoggingKeys = append(v.oldLoggingKeys, problem)

@@ -15,18 +15,22 @@ import (
 // by accident: whoever wrote one wants its effect.
 
 // ownPaths are the sections and keys that upstream's control plane does not have.
-var ownPaths = []string{
-	"admin", "audit", "cluster", "encryption", "guard", "limits", "local_socket", "names", "sessions",
-	"northbound.roles", "northbound.allow_anonymous_admin",
-	"northbound.proxies", "northbound.proxy_protocol", "southbound.proxies", "southbound.proxy_protocol",
-	"enforce_node_connection.groups", "enforce_node_connection.test_dials", "tracing.format",
+var ownPaths = sync.OnceValue(func() (paths []string) {
+	for path, key := range allTables().rows("") {
+		if key.isOwn {
+			paths = append(paths, listenerKeyPaths(path)...)
+		}
+	}
+	return paths
+})
+
+// isInAny reports whether a key path is one of the sections, or lies below one.
+func isInAny(path string, sections []string) bool {
+	path = listIndex.ReplaceAllString(path, "")
+	return slices.ContainsFunc(sections, func(section string) bool { return inSection(path, section) })
 }
 
-// isOwnPath reports whether a key path is one of ownPaths, or lies below one.
-func isOwnPath(path string) bool {
-	path = listIndex.ReplaceAllString(path, "")
-	return slices.ContainsFunc(ownPaths, func(own string) bool { return inSection(path, own) })
-}
+func (d *decoder) isOwnPath(path string) bool { return isInAny(path, d.ownPaths()) }
 
 // allKeys has a row for each key path.
 var allKeys = sync.OnceValue(func() []Key { return expandListenerKeys(Keys()) })
@@ -44,7 +48,7 @@ var ownKeys = sync.OnceValue(func() map[string][]ownKey {
 		parts := strings.Split(described.Name, ".")
 		for i, name := range parts {
 			key := ownKey{strings.Join(parts[:i+1], "."), i < len(parts)-1}
-			if !isOwnPath(key.path) {
+			if !isInAny(key.path, ownPaths()) {
 				upstreamNames = append(upstreamNames, name)
 			} else if !slices.Contains(byName[name], key) {
 				byName[name] = append(byName[name], key)
@@ -63,12 +67,12 @@ var ownKeys = sync.OnceValue(func() map[string][]ownKey {
 // ownKeyMeantBy reports whether an unknown key of this map was meant as one of slim-cp's own. If that key
 // belongs elsewhere, it returns its path too.
 func (v value) ownKeyMeantBy(key string, child value, known fields) (elsewhere string, isOwn bool) {
-	if isRemark(key) || v.path == "" && child.node.Anchor != "" && child.node.Kind != yaml.ScalarNode {
+	if isRemark(key) || v.Path == "" && child.Node.Anchor != "" && child.Node.Kind != yaml.ScalarNode {
 		return "", false // A top-level section with an anchor exists to be reused.
 	}
 	if candidate := closestKey(key, known); candidate != "" {
-		isRemarkAtTop := v.path == "" && child.node.Kind == yaml.ScalarNode && !child.isNull() // such as "name: mine"
-		return "", isOwnPath(input.KeyPath(v.path, candidate)) && !isRemarkAtTop
+		isRemarkAtTop := v.Path == "" && child.Node.Kind == yaml.ScalarNode && !child.IsNull() // such as "name: mine"
+		return "", v.isOwnPath(input.KeyPath(v.Path, candidate)) && !isRemarkAtTop
 	}
 	names := fields{}
 	for name := range v.ownKeys() {
@@ -82,23 +86,23 @@ func (v value) ownKeyMeantBy(key string, child value, known fields) (elsewhere s
 			return own.path, true
 		}
 	}
-	return "", isOwnPath(input.KeyPath(v.path, key))
+	return "", v.isOwnPath(input.KeyPath(v.Path, key))
 }
 
 // couldBe reports whether this value of an unknown key is more likely a misplaced own key than somebody's
 // note. A common word with a plain value, such as "region: eu", is one only in a file that has its section.
 func (v value) couldBe(own ownKey) bool {
 	if own.isSection {
-		return v.node.Kind == yaml.MappingNode
+		return v.Node.Kind == yaml.MappingNode
 	}
 	isCommonWord := !strings.Contains(own.path[strings.LastIndex(own.path, ".")+1:], "_")
-	return v.node.Kind != yaml.ScalarNode || !isCommonWord || v.hasSectionOf(own)
+	return v.Node.Kind != yaml.ScalarNode || !isCommonWord || v.hasSectionOf(own)
 }
 
 // hasSectionOf reports whether the file has the top-level section of a key, and only slim-cp knows that section.
 func (d *decoder) hasSectionOf(own ownKey) bool {
 	section, _, _ := strings.Cut(own.path, ".")
-	return isOwnPath(section) && d.topLevel.has(section)
+	return d.isOwnPath(section) && d.topLevel.has(section)
 }
 
 // isRemark reports whether a key is for people or other programs, and so harmless anywhere.

@@ -18,13 +18,13 @@ func roles(to *map[string]Role) decodeFunc {
 				var role Role
 				o := v.decodeStrictMap(fields{"names": roleNames(&role.Names), "claims": roleClaims(&role.Claims)})
 				if o.isMap && len(role.Names) == 0 && len(role.Claims) == 0 {
-					v.fail("nobody has this role: accepted: names: [NAME], claims: {CLAIM: [VALUE]}")
+					v.Fail("nobody has this role: accepted: names: [NAME], claims: {CLAIM: [VALUE]}")
 				}
 				found[name] = role
 			}
 		}
 		if o := v.decodeStrictMap(known); o.isMap && len(o.keys) == 0 {
-			v.fail("no roles: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", "))
+			v.Fail("no roles: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", "))
 		}
 		*to = found
 	}
@@ -38,7 +38,7 @@ func roleNames(to *[]string) decodeFunc {
 func roleClaims(to *map[string][]string) decodeFunc {
 	return func(v value) {
 		o := v.readObject()
-		v.problems = append(v.problems, o.syntaxProblems...)
+		v.Problems = append(v.Problems, o.syntaxProblems...)
 		claims := make(map[string][]string, len(o.keys))
 		for _, claim := range o.keyOrder {
 			var values []string
@@ -55,7 +55,7 @@ func (o object) checkRoles(l Listener) {
 	for _, name := range slices.Sorted(maps.Keys(l.Roles)) {
 		role := l.Roles[name]
 		if len(role.Claims) > 0 && proves && (l.Auth.Type == AuthNone || l.Auth.Type == AuthSPIRE) {
-			o.keys["roles"].warn("the claims of " + name + " never match: only callers by jwt or oidc have claims")
+			o.keys["roles"].Warn("the claims of " + name + " never match: only callers by jwt or oidc have claims")
 		}
 		if l.Auth.Type != AuthBasic {
 			continue
@@ -70,13 +70,13 @@ func (o object) checkRoles(l Listener) {
 		}
 	}
 	if l.Auth.Type != AuthNone && l.TLS.Insecure && l.Endpoint.Network == "tcp" && !l.Endpoint.OnLoopback() {
-		o.keys["auth"].warn("passwords and tokens are sent in plaintext: use tls")
+		o.keys["auth"].Warn("passwords and tokens are sent in plaintext: use tls")
 	}
 	switch {
 	case len(l.Roles) > 0 && l.AllowAnonymousAdmin:
 		o.failAt("allow_anonymous_admin", "roles say who has the role admin: accepted: one of roles, allow_anonymous_admin")
 	case len(l.Roles) > 0 && !proves && o.has("endpoint"):
-		o.failAt("roles", fmt.Sprintf("callers prove nothing on this listener: accepted: with %s or %s", input.KeyPath(o.path, "auth"), input.KeyPath(o.path, "tls.client_ca")))
+		o.failAt("roles", fmt.Sprintf("callers prove nothing on this listener: accepted: with %s or %s", input.KeyPath(o.Path, "auth"), input.KeyPath(o.Path, "tls.client_ca")))
 	case l.AllowAnonymousAdmin && l.Auth.Type != AuthNone:
 		o.failAt("allow_anonymous_admin", "there are no anonymous callers on a listener with auth: accepted: roles")
 	}

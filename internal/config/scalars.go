@@ -16,23 +16,7 @@ import (
 
 // list decodes each element of a list. Null counts as an empty list.
 func (v value) list(accepted string, each decodeFunc) {
-	switch {
-	case v.isNull():
-	case v.node.Kind != yaml.SequenceNode:
-		v.rejectValue(accepted, false)
-	default:
-		for i := range v.node.Content {
-			if i > 0 && len(v.problems) >= maxProblems {
-				return
-			}
-			each(v.item(i))
-		}
-	}
-}
-
-// item returns an element of a list.
-func (v value) item(i int) value {
-	return value{v.decoder, v.node.Content[i], input.ItemPath(v.path, i)}
+	v.EachItem(accepted, func(item input.Value) { each(value{v.decoder, item}) })
 }
 
 // listOf decodes a list into a slice, with one decoder for each element. The slice is never nil.
@@ -53,7 +37,7 @@ func ignore(value) {}
 // optional wraps a decoder so that null is treated like an absent key.
 func optional(inner decodeFunc) decodeFunc {
 	return func(v value) {
-		if !v.isNull() {
+		if !v.IsNull() {
 			inner(v)
 		}
 	}
@@ -67,11 +51,11 @@ func nonEmptyStr(to *string, accepted string) decodeFunc {
 // validStr decodes a string that passes a check.
 func validStr(to *string, valid func(string) bool, accepted string) decodeFunc {
 	return func(v value) {
-		if text, ok := v.text(); ok && valid(text) {
+		if text, ok := v.Text(); ok && valid(text) {
 			*to = text
 			return
 		}
-		v.rejectValue(accepted, true)
+		v.Reject(accepted, true)
 	}
 }
 
@@ -79,8 +63,8 @@ func validStr(to *string, valid func(string) bool, accepted string) decodeFunc {
 func filePath(to *string, accepted string) decodeFunc {
 	return func(v value) {
 		if nonEmptyStr(to, accepted)(v); strings.HasPrefix(*to, "~") || strings.HasPrefix(*to, "$") {
-			v.warn(fmt.Sprintf("value %s: only a shell expands ~ and $NAME, so this is below the working directory: "+
-				"write the whole path, or ${env:HOME}", v.quotedSource()))
+			v.Warn(fmt.Sprintf("value %s: only a shell expands ~ and $NAME, so this is below the working directory: "+
+				"write the whole path, or ${env:HOME}", v.QuotedSource()))
 		}
 	}
 }
@@ -88,11 +72,11 @@ func filePath(to *string, accepted string) decodeFunc {
 // anyName decodes a name as it is written, also if it looks like a number or a boolean.
 func anyName(to *string) decodeFunc {
 	return func(v value) {
-		if v.node.Kind != yaml.ScalarNode || v.isNull() {
-			v.rejectValue("a string; put it into quotes", true)
+		if v.Node.Kind != yaml.ScalarNode || v.IsNull() {
+			v.Reject("a string; put it into quotes", true)
 			return
 		}
-		*to = v.node.Value
+		*to = v.Node.Value
 	}
 }
 
@@ -104,9 +88,9 @@ func anyStr(to *string) decodeFunc {
 // secret decodes a string whose value never appears in a message.
 func secret(to *Secret) decodeFunc {
 	return func(v value) {
-		text, ok := v.text()
+		text, ok := v.Text()
 		if !ok || text == "" {
-			v.rejectValue("a string; put it into quotes", false)
+			v.Reject("a string; put it into quotes", false)
 			return
 		}
 		*to = Secret(text)
@@ -120,15 +104,15 @@ func strList(to *[]string) decodeFunc { return listOf(to, "a list of strings", a
 func boolean(to *bool) decodeFunc {
 	return func(v value) {
 		switch {
-		case v.node.Kind != yaml.ScalarNode:
-		case strings.EqualFold(v.node.Value, "true"):
+		case v.Node.Kind != yaml.ScalarNode:
+		case strings.EqualFold(v.Node.Value, "true"):
 			*to = true
 			return
-		case strings.EqualFold(v.node.Value, "false"):
+		case strings.EqualFold(v.Node.Value, "false"):
 			*to = false
 			return
 		}
-		v.rejectValue("true, false", true)
+		v.Reject("true, false", true)
 	}
 }
 
@@ -136,9 +120,9 @@ func boolean(to *bool) decodeFunc {
 // a number may come from a reference.
 func integer[T int | uint32 | uint64](to *T, low, high int64) decodeFunc {
 	return func(v value) {
-		n, err := strconv.ParseInt(v.node.Value, 10, 64)
-		if v.node.Kind != yaml.ScalarNode || err != nil || n < low || n > high {
-			v.rejectValue(fmt.Sprintf("a whole number from %d to %d", low, high), true)
+		n, err := strconv.ParseInt(v.Node.Value, 10, 64)
+		if v.Node.Kind != yaml.ScalarNode || err != nil || n < low || n > high {
+			v.Reject(fmt.Sprintf("a whole number from %d to %d", low, high), true)
 			return
 		}
 		*to = T(n)
@@ -148,12 +132,12 @@ func integer[T int | uint32 | uint64](to *T, low, high int64) decodeFunc {
 // choice decodes one of a fixed set of words into the value that it maps to.
 func choice[T ~string | uint16 | bool](to *T, words map[string]T) decodeFunc {
 	return func(v value) {
-		text, _ := v.text()
+		text, _ := v.Text()
 		if chosen, ok := words[text]; ok {
 			*to = chosen
 			return
 		}
-		v.rejectValue(strings.Join(slices.Sorted(maps.Keys(words)), ", "), true)
+		v.Reject(strings.Join(slices.Sorted(maps.Keys(words)), ", "), true)
 	}
 }
 
@@ -163,16 +147,16 @@ const acceptedDuration = `a duration such as "200ms", "60s" or "1h30m" (units ns
 // a negative duration.
 func duration(to *time.Duration) decodeFunc {
 	return func(v value) {
-		if v.node.Kind == yaml.MappingNode {
+		if v.Node.Kind == yaml.MappingNode {
 			secondsAndNanos(v, to)
 			return
 		}
-		text, ok := v.text()
+		text, ok := v.Text()
 		if d, valid := input.ParseDuration(text); ok && valid {
 			*to = d
 			return
 		}
-		v.rejectValue(acceptedDuration, true)
+		v.Reject(acceptedDuration, true)
 	}
 }
 
@@ -190,10 +174,10 @@ func secondsAndNanos(v value, to *time.Duration) {
 // endpoint decodes an address to listen on, and rejects it if another key already uses it.
 func endpoint(to *Endpoint) decodeFunc {
 	return func(v value) {
-		text, _ := v.text()
+		text, _ := v.Text()
 		parsed, ok := parseEndpoint(text)
 		if !ok {
-			v.rejectValue(acceptedEndpoint, true)
+			v.Reject(acceptedEndpoint, true)
 			return
 		}
 		*to = parsed
@@ -209,12 +193,12 @@ func (v value) reserveEndpoint(e Endpoint) {
 	}
 	first, taken := v.usedEndpoints[identity]
 	if !taken {
-		v.usedEndpoints[identity] = v.problem("")
+		v.usedEndpoints[identity] = v.Problem("")
 		return
 	}
 	where := "the default"
 	if first.Line > 0 {
 		where = fmt.Sprintf("line %d", first.Line)
 	}
-	v.fail(fmt.Sprintf("value %q: the same endpoint as %s (%s): accepted: each endpoint once", e.String(), first.Key, where))
+	v.Fail(fmt.Sprintf("value %q: the same endpoint as %s (%s): accepted: each endpoint once", e.String(), first.Key, where))
 }

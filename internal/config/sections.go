@@ -21,7 +21,7 @@ func (c *Config) keys() table {
 			byDefault: "port 50052 on all addresses, plaintext", meaning: "the listener for nodes, or a list of them",
 		},
 		{
-			name: "local_socket", decode: optional(unixEndpoint(&c.LocalSocket)), startOnly: &c.LocalSocket,
+			name: "local_socket", isOwn: true, decode: optional(unixEndpoint(&c.LocalSocket)), startOnly: &c.LocalSocket,
 			byDefault: "none",
 			meaning: "`unix:///PATH` of a further northbound socket, " +
 				"which gives the role `admin` to the replica's user and group. A replica that cannot open it warns, and goes on. " +
@@ -31,17 +31,17 @@ func (c *Config) keys() table {
 		// LISTENER is no key of a file. Under this name the manual describes the keys of all listeners once.
 		{name: anyListener, below: northboundKeys(new(Listener))},
 		{name: "database", decode: c.Database.decode, below: c.Database.keys()},
-		{name: "cluster", decode: optional(decodeCluster(&c.Cluster)), below: c.Cluster.keys()},
+		{name: "cluster", isOwn: true, decode: optional(decodeCluster(&c.Cluster)), below: c.Cluster.keys()},
 		{name: "topology", decode: optional(c.decodeTopology), below: c.topologyKeys()},
-		{name: "names", decode: optional(c.Names.decode), below: c.Names.keys()},
-		{name: "guard", decode: c.Guard.decode, below: c.Guard.keys()},
-		{name: "sessions", decode: optional(c.Sessions.keys().decode), below: c.Sessions.keys()},
+		{name: "names", isOwn: true, decode: optional(c.Names.decode), below: c.Names.keys()},
+		{name: "guard", isOwn: true, decode: c.Guard.decode, below: c.Guard.keys()},
+		{name: "sessions", isOwn: true, decode: optional(c.Sessions.keys().decode), below: c.Sessions.keys()},
 		{name: "reconciler", decode: optional(c.Reconciler.decode), below: c.Reconciler.keys()},
 		{name: "enforce_node_connection", decode: optional(c.connectionKeys().decode), below: c.connectionKeys()},
-		{name: "limits", decode: optional(c.Limits.keys().decode), below: c.Limits.keys()},
-		{name: "encryption", decode: c.decodeEncryption, below: c.encryptionSectionKeys()},
-		{name: "audit", decode: optional(c.Audit.decode), below: c.Audit.keys()},
-		{name: "admin", decode: optional(c.Admin.decode), below: c.Admin.keys()},
+		{name: "limits", isOwn: true, decode: optional(c.Limits.keys().decode), below: c.Limits.keys()},
+		{name: "encryption", isOwn: true, decode: c.decodeEncryption, below: c.encryptionSectionKeys()},
+		{name: "audit", isOwn: true, decode: optional(c.Audit.decode), below: c.Audit.keys()},
+		{name: "admin", isOwn: true, decode: optional(c.Admin.decode), below: c.Admin.keys()},
 		{name: "tracing", decode: optional(c.Tracing.decode), below: c.Tracing.keys()},
 	}
 }
@@ -61,12 +61,12 @@ func (v value) decodeConfig(c *Config) {
 	c.IsNodesFile = found.has("services") && !v.hasSection
 	found.checkDatabaseConflict(c.Cluster, c.Database)
 	if found.has("names") && len(c.Names.Rules) > 0 && c.RegistrationAuth.Type == RegistrationNone {
-		found.keys["names"].warn("rules without topology.registration_auth: a node names its own group, so it can pass for the owner")
+		found.keys["names"].Warn("rules without topology.registration_auth: a node names its own group, so it can pass for the owner")
 	}
 	if c.Cluster != nil && c.Cluster.Snapshots.S3.URL != "" && len(c.EncryptionKeys) == 0 && c.RegistrationAuth.Type == RegistrationSharedSecret {
-		found.keys["cluster"].warn("uploads without encryption.keys: a first secret is refused, and a state with secrets is not uploaded")
+		found.keys["cluster"].Warn("uploads without encryption.keys: a first secret is refused, and a state with secrets is not uploaded")
 	}
-	if found.has("guard") && len(v.problems) == 0 {
+	if found.has("guard") && len(v.Problems) == 0 {
 		found.keys["guard"].readObject().checkGuard(c)
 	}
 	v.chooseAdminEndpoint(c)
@@ -84,7 +84,7 @@ func (v value) checkDefaultEndpointFree(key string, e Endpoint) {
 	identity, _ := e.canonicalKey()
 	if first, taken := v.usedEndpoints[identity]; taken {
 		first.Text = fmt.Sprintf("value %q: the same endpoint as %s (the default): accepted: each endpoint once", e.String(), key)
-		v.problems = append(v.problems, first)
+		v.Problems = append(v.Problems, first)
 	}
 }
 
@@ -113,7 +113,7 @@ func (r *Reconciler) keys() table {
 func (r *Reconciler) decode(v value) {
 	found := v.decodeMap(r.keys().fields())
 	if r.Workers > maxWorkers {
-		found.keys["workers"].warn(fmt.Sprintf("value %d: accepted: at most %d; %[2]d are used", r.Workers, maxWorkers))
+		found.keys["workers"].Warn(fmt.Sprintf("value %d: accepted: at most %d; %[2]d are used", r.Workers, maxWorkers))
 	}
 	r.Workers = min(max(r.Workers, 1), maxWorkers)
 }

@@ -3,8 +3,8 @@ package config
 import "slices"
 
 // table declares the keys of a section, in the order of the manual. The method keys of the section's
-// type returns it, bound to the fields of the receiver. Three things follow from the tables: the decoding
-// of a file, Keys, and ChangedStartOnlyKeys.
+// type returns it, bound to the fields of the receiver. Four things follow from the tables: the decoding
+// of a file, Keys, ownPaths and ChangedStartOnlyKeys.
 //
 // The parts of a single value, such as secs and nanos of a duration, need no table. They are decoded
 // with plain fields, and the text of their key names them.
@@ -15,6 +15,10 @@ type row struct {
 	name string
 	// decode reads the key's value. It is ignore for the key "type", which decodeVariant reads.
 	decode decodeFunc
+
+	// isOwn is true if upstream's control plane lacks the key, so that a slip in it is an error. For a
+	// section it covers all keys below.
+	isOwn bool
 
 	// startOnly points to the key's field if a replica reads the key only at its start, so that a change
 	// waits for a restart. It is nil if SIGHUP reads the key, as it does all of the fleet configuration.

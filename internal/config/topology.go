@@ -36,8 +36,8 @@ func (c *Config) topologyKeys() table {
 
 func (c *Config) decodeTopology(v value) {
 	known := c.topologyKeys().fields()
-	if head := v.readObject(); head.has("segments") && len(head.keys["segments"].node.Content) > 0 {
-		known["links"] = func(v value) { v.warn("ignored, as there are segments beside it") }
+	if head := v.readObject(); head.has("segments") && len(head.keys["segments"].Node.Content) > 0 {
+		known["links"] = func(v value) { v.Warn("ignored, as there are segments beside it") }
 	}
 	found := v.decodeMap(known)
 	if found.has("segments-template") && (found.has("links") || found.has("segments")) {
@@ -61,17 +61,17 @@ func defaultSegment(to *[]Segment) decodeFunc {
 // checked here.
 func segmentsTemplate(to *string) decodeFunc {
 	return func(v value) {
-		text, ok := v.text()
+		text, ok := v.Text()
 		if !ok {
-			v.rejectValue("a string, the template of a list of segments", false)
+			v.Reject("a string, the template of a list of segments", false)
 			return
 		}
 		if _, err := segmenttemplate.Parse(text); err != nil {
-			v.fail(strings.ReplaceAll(err.Error(), "\n", " "))
+			v.Fail(strings.ReplaceAll(err.Error(), "\n", " "))
 			return
 		}
 		if strings.ContainsAny(text, "“”„‘’") {
-			v.warn(`the template has curly quotes, which are read as a part of a name: write " or '`)
+			v.Warn(`the template has curly quotes, which are read as a part of a name: write " or '`)
 		}
 		*to = text
 	}
@@ -94,12 +94,12 @@ func segments(to *[]Segment) decodeFunc {
 				return
 			}
 			if first, twice := names[s.Name]; twice {
-				found.keys["name"].warn(fmt.Sprintf("the segment on line %d has the same name", first))
+				found.keys["name"].Warn(fmt.Sprintf("the segment on line %d has the same name", first))
 			} else {
-				names[s.Name] = item.node.Line
+				names[s.Name] = item.Node.Line
 			}
 			if isTemplate(s.Links) && !strings.Contains(s.Name, GroupTemplate) {
-				found.keys["name"].warn("a template without " + GroupTemplate + " in its name: the segments of all groups get the same name")
+				found.keys["name"].Warn("a template without " + GroupTemplate + " in its name: the segments of all groups get the same name")
 			}
 		})
 	}
@@ -119,12 +119,12 @@ func adjacencies(to *[]Adjacency, inSegment bool) decodeFunc {
 			group := groupName(&a.Group, inSegment)
 			known := fields{"group": group, "domain": group, "name": group, "neighbors": neighbors(&a.Neighbors, inSegment)}
 			if head := item.readObject(); head.has("group") || head.has("domain") {
-				known["name"] = func(v value) { v.warn("ignored, as there is a group beside it") }
+				known["name"] = func(v value) { v.Warn("ignored, as there is a group beside it") }
 			}
 			found := item.decodeMap(known)
 			switch {
 			case found.has("group") && found.has("domain"):
-				item.fail("group and domain are the same key: accepted: one of them")
+				item.Fail("group and domain are the same key: accepted: one of them")
 			case !found.has("domain") && !found.has("name"):
 				found.require("group", `the name of a group, or "*" for every group`)
 			}
@@ -142,24 +142,24 @@ func neighbors(to *[]string, inSegment bool) decodeFunc {
 // not make the file invalid.
 func groupName(to *string, inSegment bool) decodeFunc {
 	return func(v value) {
-		before := len(v.problems)
+		before := len(v.Problems)
 		anyName(to)(v)
 		name := normalizePlaceholder(*to)
 		switch {
 		case name == "*" || !validGroup(name):
 		case strings.ContainsAny(name, "*?"):
-			v.warn(fmt.Sprintf(`value %s: no pattern, but the name of one group: accepted: "*" alone, or a segments-template`, v.quotedSource()))
+			v.Warn(fmt.Sprintf(`value %s: no pattern, but the name of one group: accepted: "*" alone, or a segments-template`, v.QuotedSource()))
 		case strings.Contains(name, ",") || name != strings.Trim(name, " "):
-			v.warn(fmt.Sprintf("value %s: read as one name, with its commas and spaces: write a list of names", v.quotedSource()))
+			v.Warn(fmt.Sprintf("value %s: read as one name, with its commas and spaces: write a list of names", v.QuotedSource()))
 		}
 		switch {
-		case len(v.problems) > before:
+		case len(v.Problems) > before:
 		case name != "*" && !validGroup(name):
-			v.warn(fmt.Sprintf("value %s: no group has this name: accepted: %s; or \"*\"", v.quotedSource(), acceptedGroup))
+			v.Warn(fmt.Sprintf("value %s: no group has this name: accepted: %s; or \"*\"", v.QuotedSource(), acceptedGroup))
 		case inSegment:
 			*to = name
 		case strings.Contains(name, GroupTemplate):
-			v.warn(fmt.Sprintf("value %s: a template stands for groups in segments only, here for itself", v.quotedSource()))
+			v.Warn(fmt.Sprintf("value %s: a template stands for groups in segments only, here for itself", v.QuotedSource()))
 		}
 	}
 }

@@ -46,7 +46,7 @@ func (t *Tracing) keys() table {
 		name: "log_level", decode: logLevel(&t.LogLevel),
 		byDefault: "`info`", meaning: "`trace`, `debug`, `info`, `warn`, `error`",
 	}, {
-		name: "format", decode: choice(&t.Format, map[string]LogFormat{"text": LogText, "json": LogJSON}), startOnly: &t.Format,
+		name: "format", isOwn: true, decode: choice(&t.Format, map[string]LogFormat{"text": LogText, "json": LogJSON}), startOnly: &t.Format,
 		byDefault: "`text`", meaning: "how log lines are written: `text` or `json`",
 	}, {
 		name: "opentelemetry", decode: optional(openTelemetry(&t.OpenTelemetry)), startOnly: &t.OpenTelemetry,
@@ -66,15 +66,15 @@ func (t *Tracing) decode(v value) { v.decodeStrictMap(t.keys().fields()) }
 func logLevel(to *string) decodeFunc {
 	return func(v value) {
 		const accepted = "trace, debug, info, warn, error"
-		text, ok := v.text()
+		text, ok := v.Text()
 		level := strings.ToLower(text)
 		switch {
 		case !ok:
-			v.rejectValue(accepted, true)
+			v.Reject(accepted, true)
 		case level == "trace", level == "debug", level == "info", level == "warn", level == "error":
 			*to = level
 		default:
-			v.warn(fmt.Sprintf("value %s: accepted: %s; info is used", v.quotedSource(), accepted))
+			v.Warn(fmt.Sprintf("value %s: accepted: %s; info is used", v.QuotedSource(), accepted))
 		}
 	}
 }
@@ -108,7 +108,7 @@ func openTelemetry(to **OpenTelemetry) decodeFunc {
 		o := &OpenTelemetry{Address: "localhost:4317", Insecure: true, ServiceName: cmp.Or(os.Getenv("OTEL_SERVICE_NAME"), "slim-cp"), SamplePercent: 100}
 		var enabled bool
 		known := o.keys(&enabled).fields()
-		if found := v.readObject(); found.has("grpc") && (!found.hasValue("enabled") || strings.EqualFold(found.keys["enabled"].node.Value, "false")) {
+		if found := v.readObject(); found.has("grpc") && (!found.hasValue("enabled") || strings.EqualFold(found.keys["enabled"].Node.Value, "false")) {
 			known["grpc"] = ignore // errors in a disabled section must not keep a replica from starting
 		}
 		if found := v.decodeStrictMap(known); enabled {
@@ -194,7 +194,7 @@ func otlpEnv(name string) string {
 func (v value) endpointFromEnvironment(o *OpenTelemetry, insecure bool) {
 	endpoint := otlpEnv("ENDPOINT")
 	if endpoint != "" && !o.setEndpoint(endpoint, insecure || strings.EqualFold(otlpEnv("INSECURE"), "true")) {
-		v.warn("OTEL_EXPORTER_OTLP_ENDPOINT or OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is ignored: accepted: " + acceptedCollector)
+		v.Warn("OTEL_EXPORTER_OTLP_ENDPOINT or OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is ignored: accepted: " + acceptedCollector)
 	}
 }
 
@@ -219,7 +219,7 @@ func headers(to *map[string]Secret) decodeFunc {
 	return func(v value) {
 		*to = map[string]Secret{}
 		found := v.readObject()
-		v.problems = append(v.problems, found.syntaxProblems...)
+		v.Problems = append(v.Problems, found.syntaxProblems...)
 		for name, header := range found.keys {
 			var text Secret
 			secret(&text)(header)

@@ -27,9 +27,9 @@ var topologyKeys = fields{
 // TLS or auth key would leave a listener weaker than its operator expects. Keys for remarks, such as
 // "comment", are always harmless.
 func (v value) unknownKeyIsFatal(key string, known fields) bool {
-	parts := strings.Split(listIndex.ReplaceAllString(v.path, ""), ".")
+	parts := strings.Split(listIndex.ReplaceAllString(v.Path, ""), ".")
 	switch {
-	case v.path == "":
+	case v.Path == "":
 		return slices.Contains(essentialKeys, closestKey(key, known))
 	case slices.Contains([]string{"description", "comment", "note"}, key):
 		return false
@@ -43,39 +43,39 @@ func (v value) unknownKeyIsFatal(key string, known fields) bool {
 // misplaced security section is only recorded here, and reported once the whole file is decoded.
 func (v value) reportUnknown(key string, child value, known fields, strict bool) {
 	if v.unknownKeyCount++; v.unknownKeyCount > maxUnknownKeys {
-		child.fail(fmt.Sprintf("more than %d unknown keys: check that this is a configuration file", maxUnknownKeys))
+		child.Fail(fmt.Sprintf("more than %d unknown keys: check that this is a configuration file", maxUnknownKeys))
 		return
 	}
 	hint := cmp.Or(didYouMean(key, known), nestingHint(key, known))
-	p, protects := v.securitySectionMeantBy(key, child.node)
+	p, protects := v.securitySectionMeantBy(key, child.Node)
 	elsewhere, isOwn := v.ownKeyMeantBy(key, child, known)
 	indentation := v.indentationHint(key, child)
 	switch {
 	case closestKey(key, fields{"names": ignore}) != "" && !strings.HasPrefix(key, "x-") && child.readObject().has("rules"):
-		child.fail("unknown key, without which no rule is enforced; the rules belong at names.rules")
+		child.Fail("unknown key, without which no rule is enforced; the rules belong at names.rules")
 	case isMeantAsGuard(key, child):
-		child.fail("unknown key, without which no tenant is guarded against; write guard, at the top level")
+		child.Fail("unknown key, without which no tenant is guarded against; write guard, at the top level")
 	case indentation != "":
-		child.fail("unknown key; " + indentation)
-	case !protects && v.path == "" && v.isEssentialKeyWithDots(key):
-		child.fail("unknown key" + hint)
-	case strict || v.unknownKeyIsFatal(key, known) || protects && strings.HasPrefix(v.path, "topology"):
+		child.Fail("unknown key; " + indentation)
+	case !protects && v.Path == "" && v.isEssentialKeyWithDots(key):
+		child.Fail("unknown key" + hint)
+	case strict || v.unknownKeyIsFatal(key, known) || protects && strings.HasPrefix(v.Path, "topology"):
 		if protects && hint == "" {
-			hint = p.correctPathHint(child.path)
+			hint = p.correctPathHint(child.Path)
 		}
-		child.fail("unknown key: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", ") + hint)
+		child.Fail("unknown key: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", ") + hint)
 	case isOwn && protects:
-		child.fail("unknown key" + p.correctPathHint(child.path))
+		child.Fail("unknown key" + p.correctPathHint(child.Path))
 	case isOwn && hint == "" && elsewhere != "":
-		child.fail("unknown key; it belongs at " + elsewhere)
+		child.Fail("unknown key; it belongs at " + elsewhere)
 	case isOwn:
-		child.fail("unknown key: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", ") + hint)
+		child.Fail("unknown key: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", ") + hint)
 	case protects && len(v.misplacedKeys) >= maxProblems:
-		child.fail("unknown key" + p.correctPathHint(child.path))
+		child.Fail("unknown key" + p.correctPathHint(child.Path))
 	case protects:
 		v.misplacedKeys = append(v.misplacedKeys, misplacedKey{child, p})
 	default:
-		child.warn("unknown key, ignored" + hint)
+		child.Warn("unknown key, ignored" + hint)
 	}
 }
 

@@ -61,7 +61,7 @@ func (o object) addUser(a *Auth, name string, passwords []Secret) {
 		o.require("password", "a string")
 	}
 	if _, twice := a.Users[name]; twice {
-		o.keys["username"].fail("this user is also one of users: accepted: each user once")
+		o.keys["username"].Fail("this user is also one of users: accepted: each user once")
 		return
 	}
 	if name != "" {
@@ -76,11 +76,11 @@ func (o object) addUser(a *Auth, name string, passwords []Secret) {
 func users(to *map[string][]Secret) decodeFunc {
 	return func(v value) {
 		o := v.readObject()
-		v.problems = append(v.problems, o.syntaxProblems...)
+		v.Problems = append(v.Problems, o.syntaxProblems...)
 		found := make(map[string][]Secret, len(o.keys))
 		for _, name := range o.keyOrder {
 			if !validUserName(name) {
-				o.keys[name].fail("no user can have this name: accepted: " + acceptedUserName)
+				o.keys[name].Fail("no user can have this name: accepted: " + acceptedUserName)
 				continue
 			}
 			var passwords []Secret
@@ -88,7 +88,7 @@ func users(to *map[string][]Secret) decodeFunc {
 			found[name] = passwords
 		}
 		if o.isMap && len(o.keyOrder) == 0 {
-			v.fail("no users: accepted: NAME: PASSWORD")
+			v.Fail("no users: accepted: NAME: PASSWORD")
 		}
 		*to = found
 	}
@@ -101,14 +101,14 @@ func validUserName(name string) bool {
 // passwordList decodes one password, or a list of the old and the new password during a change.
 func passwordList(to *[]Secret) decodeFunc {
 	return func(v value) {
-		if _, single := v.text(); single {
+		if _, single := v.Text(); single {
 			password(to)(v)
 			return
 		}
-		before := len(v.problems)
+		before := len(v.Problems)
 		v.list("a password, or a list of two", password(to))
-		if n := len(v.node.Content); len(v.problems) == before && (n == 0 || n > maxPasswords) {
-			v.fail(fmt.Sprintf("%d passwords: accepted: a password, or a list of two", n))
+		if n := len(v.Node.Content); len(v.Problems) == before && (n == 0 || n > maxPasswords) {
+			v.Fail(fmt.Sprintf("%d passwords: accepted: a password, or a list of two", n))
 		}
 	}
 }
@@ -119,14 +119,14 @@ func password(to *[]Secret) decodeFunc {
 		var text Secret
 		secret(&text)(v)
 		if unsupportedHash.MatchString(text.Reveal()) {
-			v.fail(fmt.Sprintf(`value %s: a hash that cannot be verified, or a whole line of htpasswd: accepted: a password, `+
+			v.Fail(fmt.Sprintf(`value %s: a hash that cannot be verified, or a whole line of htpasswd: accepted: a password, `+
 				`or a bcrypt hash, as "htpasswd -B" writes it behind the colon`, hidden))
 			return
 		}
 		if text.IsHash() {
 			cost, err := bcrypt.Cost([]byte(text))
 			if err != nil || cost > maxHashCost {
-				v.fail(fmt.Sprintf("value %s: accepted: a password, or a whole bcrypt hash with a cost of at most %d", hidden, maxHashCost))
+				v.Fail(fmt.Sprintf("value %s: accepted: a password, or a whole bcrypt hash with a cost of at most %d", hidden, maxHashCost))
 				return
 			}
 		}

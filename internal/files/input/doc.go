@@ -4,6 +4,7 @@
 // editors save it: in UTF-8, or in UTF-16 with a byte order mark. An error about a file's content is a
 // Problem, which names the line.
 //
-// All YAML files share one parser, and one Resolver for aliases and references. A Format decodes small
-// YAML files into structs.
+// All YAML files share one parser, one Resolver for aliases and references, and one decoder: Document and
+// Value. A Format takes the keys of a small file from the tags of a struct. Package config declares those of
+// a replica's file in tables.
 package input

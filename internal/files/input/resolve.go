@@ -23,8 +23,8 @@ const (
 	maxExpandedBytes = 64 << 20
 	// maxCharWarnings limits the warnings about suspicious characters in a file.
 	maxCharWarnings = 1000
-	// maxShownKeyBytes limits the length of a key in a message.
-	maxShownKeyBytes = 256
+	// maxShownKeyBytes and maxShownPathBytes limit the length of a key in a message, and of the path above it.
+	maxShownKeyBytes, maxShownPathBytes = 256, 1024
 )
 
 // Syntax selects where in a YAML value references such as ${env:NAME} are recognized.
@@ -50,6 +50,8 @@ type Resolver struct {
 	// Verbatim, if set, reports whether a key's value is read as a node would read its file: a
 	// reference that is the whole value then keeps its final line ending.
 	Verbatim func(key string) bool
+	// MergesKeys replaces each merge key (<<) by the entries that it stands for. Upstream's control plane has none.
+	MergesKeys bool
 	// FailToRead gets the errors of Sources, and Fail all others.
 	Fail, FailToRead, Warn ReportFunc
 }
@@ -174,7 +176,40 @@ func (r *resolution) copy(node *yaml.Node, aliased bool) *yaml.Node {
 		}
 		r.steps = r.steps[:len(r.steps)-1]
 	}
+	if r.MergesKeys && node.Kind == yaml.MappingNode {
+		result.Content = mergeKeys(result.Content)
+	}
 	return &result
+}
+
+// mergeKeys returns the keys and values of a map, with each merge key replaced. The map's own keys win, and
+// then those of the earlier map in a list.
+func mergeKeys(content []*yaml.Node) (merged []*yaml.Node) {
+	var sources []*yaml.Node
+	isPresent := map[string]bool{}
+	isNoMap := func(node *yaml.Node) bool { return node.Kind != yaml.MappingNode }
+	for pair := range slices.Chunk(content, 2) {
+		named := pair[1:]
+		if pair[1].Kind == yaml.SequenceNode {
+			named = pair[1].Content
+		}
+		if pair[0].ShortTag() == "!!merge" && !slices.ContainsFunc(named, isNoMap) {
+			sources = append(sources, named...)
+		} else {
+			merged, isPresent[pair[0].Value] = append(merged, pair...), true
+		}
+	}
+	for _, source := range sources {
+		for pair := range slices.Chunk(source.Content, 2) {
+			if !isPresent[pair[0].Value] {
+				merged = append(merged, pair...)
+			}
+		}
+		for pair := range slices.Chunk(source.Content, 2) { // Only now, so that a key that the source has twice is reported.
+			isPresent[pair[0].Value] = true
+		}
+	}
+	return merged
 }
 
 // warnAboutChars warns about suspicious characters in a key or value. It warns only where the node is

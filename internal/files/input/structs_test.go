@@ -2,8 +2,11 @@ package input_test
 
 import (
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
@@ -31,6 +34,7 @@ func TestDecodeReads(t *testing.T) {
 		{input.WhereNamed, "text: pa$${word", "pa$${word", 1},
 		{input.WhereNamed, "text: ${A}/d", "${A}/d", 1},
 		{input.WhereNamed, "inner: &a {text: 007}\n<<: [*a]\nany:", "007", 0},
+		{input.WhereNamed, "<<: [{text: a, list: b}, {list: c}]\ntext: own", "ownb", 0},
 		{input.WholeValues, "text: ${env:A}/d", "${env:A}/d", 0},
 		{input.Nowhere, "text: ${env:A}", "${env:A}", 0},
 	} {
@@ -45,15 +49,17 @@ func TestDecodeReads(t *testing.T) {
 func TestDecodeRefusesWithTheKeyAndWithoutTheValue(t *testing.T) {
 	repeated := "{" + strings.Repeat("text: a, ", 5000) + "}"
 	for file, want := range map[string]string{
-		"inner: s3cret":                "inner: accepted is a map",
-		"flag: s3cret":                 "flag: accepted is true or false, without quotes",
-		"list: [[a]]":                  "list[0]: accepted is a single value",
-		"<<: [{flg: true}]":            "<<[0].flg: unknown key; did you mean flag?",
+		"inner: s3cret":                "inner: a single value: accepted: a map",
+		"flag: s3cret":                 "flag: a single value: accepted: true or false, without quotes",
+		"list: [[a]]":                  "list[0]: a list: accepted: a single value",
+		"<<: [{flg: true}]":            "flg: unknown key; did you mean flag?",
+		"<<: s3cret":                   "<<: merged keys are not read: write them out",
+		"<<: {text: a, text: b}":       "text: the key is there twice, first on line 1",
 		"inner: &a {inner: *a}":        "inner.inner: alias *a stands inside its own anchor",
 		repeated:                       "text: the key is there twice, first on line 1",
 		"any: {a: [" + repeated + "]}": "any.a[0].text: the key is there twice, first on line 1",
-		"text: " + repeated:            "text: accepted is a single value",
-		"? " + repeated:                "a key that is no word",
+		"text: " + repeated:            "text: a map: accepted: a single value",
+		"? " + repeated:                "a key that is no word: accepted: words as keys",
 	} {
 		failures, _ := input.Format{}.Decode(t.Context(), []byte(file), new(sample))
 		if len(failures) != 1 || failures[0].Error() != "line 1: "+want {
@@ -79,6 +85,20 @@ func TestAnInvisibleCharacterInAKeyIsAnError(t *testing.T) {
 	} {
 		if failures, _ := lenient.Decode(t.Context(), []byte(file), new(sample)); failures != nil {
 			t.Errorf("%+q: %v", file, failures)
+		}
+	}
+}
+
+func TestDecodeGivesWhatTheLibraryGives(t *testing.T) {
+	for _, file := range []string{
+		"", "text:", "inner:", "inner: {}", "any: {}", "flag: yes", "flag: off", "text: 1e3", "text: 2027-01-01", "text: true",
+		"inner: {inner: {text: !!binary aGk=}}", "any: {a: [1, 2.5, ~, [], {b: no}], c: ~, d: '1'}",
+		"any: {a: &a {b: 1, c: 2}, d: {<<: *a, c: 3}}",
+	} {
+		var got, want sample
+		failures, _ := input.Format{}.Decode(t.Context(), []byte(file), &got)
+		if err := yaml.Unmarshal([]byte(file), &want); err != nil || failures != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %+v, %v; want %+v, %v", file, got, failures, want, err)
 		}
 	}
 }

@@ -20,10 +20,11 @@ func (s *Server) diagnostics() map[string][]byte {
 		"checks.txt":  s.writeChecks,
 		"metrics.txt": s.writeMetrics,
 		"log.txt":     s.writeLog,
-		// The goroutine profile groups equal stacks. A full dump would pause the process, and show
-		// function arguments.
-		"goroutines.txt": func(w io.Writer) error { return pprof.Lookup("goroutine").WriteTo(w, 1) },
-		"heap.pprof":     pprof.WriteHeapProfile,
+		// The profiles of goroutines group equal stacks. A full dump would pause the process, and show
+		// function arguments. A goroutine has leaked if nothing can wake it any more.
+		"goroutines.txt":        func(w io.Writer) error { return pprof.Lookup("goroutine").WriteTo(w, 1) },
+		"leaked-goroutines.txt": func(w io.Writer) error { return pprof.Lookup("goroutineleak").WriteTo(w, 1) },
+		"heap.pprof":            pprof.WriteHeapProfile,
 	} {
 		var content bytes.Buffer
 		if err := write(&content); err != nil {

@@ -51,7 +51,8 @@ func debugCommand(c *client.Client) *cobra.Command {
 		Use:   "bundle [FILE]",
 		Short: "Save the status, and the diagnostics of every member, in one archive",
 		Long: "Save the status, the events, the audit list and the fleet configuration in a .tar.gz file, and of every member its configuration without secrets, " +
-			"health checks, metrics, goroutines, heap profile and last 1,000 log lines. It needs the role admin, and no leader. " +
+			"health checks, metrics, goroutines (all, and the leaked ones), heap profile and last 1,000 log lines. " +
+			"It needs the role admin, and no leader. " +
 			"A member that does not answer is left out, with a warning. The file holds names and addresses: read it before you share it. " +
 			"FILE must not exist; the default is slim-cp-debug-TIME.tar.gz. " + longWaitHelp,
 		Args: cobra.MaximumNArgs(1),

@@ -107,6 +107,7 @@ func TestDebuggingAnotherMember(t *testing.T) {
 		"cluster-status.json": `"LEADER"`, "status.json": `"converged"`, "problems.txt": "cp-3", "cp-1-*/config.yaml": asked.Northbound,
 		"cp-2-*/config.yaml": other.Northbound, "cp-2-*/log.txt": "set log level", "cp-2-*/metrics.txt": "go_goroutines",
 		"cp-2-*/goroutines.txt": "hashicorp/raft", "cp-2-*/checks.txt": "member: ok",
+		"cp-2-*/leaked-goroutines.txt": "goroutineleak profile: total 0\n",
 	} {
 		content, err := exec.Command("tar", "-xOzf", file, "--wildcards", "*/"+pattern).Output()
 		if err != nil || !strings.Contains(string(content), want) || strings.Contains(string(content), secret) {

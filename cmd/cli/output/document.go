@@ -19,9 +19,13 @@ import (
 // Encode writes maps, lists and scalars as JSON or YAML, with sorted keys.
 func Encode(output *bytes.Buffer, f Format, document any) error {
 	if f == YAML {
+		node, err := yamlNode(document)
+		if err != nil {
+			return err
+		}
 		encoder := yaml.NewEncoder(output)
 		encoder.SetIndent(2)
-		return encoder.Encode(document)
+		return encoder.Encode(node)
 	}
 	encoder := json.NewEncoder(output)
 	encoder.SetIndent("", "  ")

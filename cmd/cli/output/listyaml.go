@@ -8,13 +8,15 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 )
 
+// maxSimpleKeyBytes is the longest key that YAML allows on the line of its value.
+const maxSimpleKeyBytes = 1024
+
 // yamlEncoder is the format yaml of a list. It lays out maps and lists itself, since the library needs ten
-// times as long for a row. The library still decides how each scalar is quoted.
+// times as long for a row. Its scalars are those of yamlNode.
 type yamlEncoder struct {
 	// known has the encoded form of scalars, since a long list repeats them.
 	known map[any]string
@@ -39,7 +41,11 @@ func (e *yamlEncoder) appendValue(to []byte, value any, column int) []byte {
 		slices.Sort(keys)
 		for i, key := range keys {
 			newLine(i)
-			if to = append(to, e.scalar(key)...); isBlock(value[key]) {
+			encodedKey := e.scalar(key)
+			if len(encodedKey) > maxSimpleKeyBytes {
+				encodedKey = "? " + encodedKey + "\n" + strings.Repeat(" ", column)
+			}
+			if to = append(to, encodedKey...); isBlock(value[key]) {
 				to = append(to, ":\n"+strings.Repeat(" ", column+2)...)
 			} else {
 				to = append(to, ": "...)
@@ -79,9 +85,13 @@ func (e *yamlEncoder) scalar(value any) string {
 	if encoded, ok := e.known[value]; ok {
 		return encoded
 	}
-	encoded, err := yaml.Marshal(value)
-	if err == nil && (strings.ContainsAny(text, "\n\u0085\u2028\u2029") || !utf8.ValidString(text)) { // The library would break the line.
-		encoded, err = yaml.Marshal(&yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: strings.ToValidUTF8(text, "\uFFFD")})
+	node, err := yamlNode(value)
+	if strings.Contains(text, "\n") {
+		node.Style = yaml.DoubleQuotedStyle
+	}
+	var encoded []byte
+	if err == nil {
+		encoded, err = yaml.Marshal(node)
 	}
 	e.err, text = cmp.Or(e.err, err), strings.TrimSuffix(string(encoded), "\n")
 	if len(e.known) < maxKnownCells {

@@ -23,7 +23,7 @@ import (
 )
 
 // bucketHelp ends the help of each command that reads a bucket.
-const bucketHelp = "For a bucket it takes the key, the endpoint, the region and the CAs as Amazon's tools do: " +
+const bucketHelp = "For a bucket it takes the key, the endpoint, the region, the addressing and the CAs as Amazon's tools do: " +
 	"from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_ENDPOINT_URL, AWS_REGION and AWS_CA_BUNDLE, or from AWS_PROFILE."
 
 // The flags of the commands that read a bucket.
@@ -40,7 +40,8 @@ var errNoUpload = errors.New("no replica has uploaded a snapshot there (an objec
 // withBucketFlags adds the flags that storageSettings reads.
 func withBucketFlags(command *cobra.Command) *cobra.Command {
 	command.Flags().String(replicaConfigFlag, "", "reach a bucket with cluster.snapshots.s3 of this replica's `file`; its key is used only if the environment has none")
-	command.Flags().String(addressingFlag, "", "where a request has the bucket's name: host or path (default: as for a replica)")
+	command.Flags().String(addressingFlag, "",
+		"where a request has the bucket's name: host or path (default: the profile's addressing_style, or as for a replica)")
 	return command
 }
 
@@ -139,6 +140,9 @@ func withStorage(c *client.Client, command *cobra.Command, url string, use func(
 	if err == nil {
 		defer storage.Close()
 		err = use(ctx, storage)
+	}
+	if bucket.MayBeMisaddressed(err) {
+		err = fmt.Errorf("%w; if the bucket's name is right, try --%s host or path", err, addressingFlag)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", url, err)

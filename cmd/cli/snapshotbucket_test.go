@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -126,4 +127,17 @@ func TestAnErrorSaysThatTheNewestSnapshotIsDamaged(t *testing.T) {
 	clitest.WantParts(t, runLine(t, "", "snapshot inspect s3://backups", exit.Failed).Stderr, "the newest snapshot, s3://backups/c1/", "names the others")
 	store(1, 410, whole) // Only the damaged object could tell whether it continues this one.
 	clitest.WantParts(t, runLine(t, "", "snapshot inspect s3://backups", exit.Failed).Stderr, "cannot tell which snapshot is the newest")
+}
+
+func TestAnErrorThatTheAddressingMayCauseNamesItsFlag(t *testing.T) {
+	isolate(t)
+	storage := bucketWith(t)
+	for code, want := range map[string]bool{"PathStyleDomainForbidden": true, "NoSuchBucket": true, "AccessDenied": false} {
+		storage.Override(func(w http.ResponseWriter, _ *http.Request) { s3stub.Refuse(w, http.StatusForbidden, code, "no") })
+		for _, line := range []string{"snapshot list s3://backups", "snapshot inspect s3://backups/a.snapshot"} {
+			if said := runLine(t, "", line, exit.Failed).Stderr; strings.Contains(said, "--addressing") != want {
+				t.Errorf("%s says %s", line, said)
+			}
+		}
+	}
 }

@@ -139,7 +139,7 @@ func (s *Storage) List(ctx context.Context, url string, withVersions bool) (obje
 			if found.Err != nil {
 				return found.Err
 			}
-			if object, ok := parseObject(scheme + bucket + "/" + found.Key); ok && !found.IsDeleteMarker {
+			if object, ok := parseObject(scheme + bucket + "/" + found.Key); ok {
 				object.Size, object.Stored = found.Size, found.LastModified
 				if withVersions {
 					object.URL += versionMark + found.VersionID

@@ -28,8 +28,9 @@ func ForReplica(file config.S3) Access {
 			return settings, key, err
 		}
 		environment, err := loadEnvironment(ctx, settings)
-		if settings.Region = cmp.Or(settings.Region, environment.Region); !settings.PlatformIdentity {
+		if !settings.PlatformIdentity {
 			key, err := keyOf(settings) // A broken profile does not matter, since the storage names its region too.
+			settings.Region = regionFor(ctx, settings, environment, key)
 			return settings, key, err
 		}
 		var key aws.Credentials
@@ -39,6 +40,7 @@ func ForReplica(file config.S3) Access {
 		if err != nil {
 			err = fmt.Errorf("no credentials: check the identity of the pod or the machine: %w", err)
 		}
+		settings.Region = regionFor(ctx, settings, environment, key)
 		return settings, key, err
 	}
 }
@@ -60,8 +62,11 @@ func ForCommand(given config.S3) Access {
 			return settings, aws.Credentials{}, fmt.Errorf("the settings of Amazon's tools: %w", err)
 		}
 		settings.Endpoint, settings.CAFile = cmp.Or(settings.Endpoint, endpointIn(ctx, environment)), cmp.Or(os.Getenv("AWS_CA_BUNDLE"), settings.CAFile, profileIn(environment).CustomCABundle)
-		settings.Region = cmp.Or(regionOf(settings), environment.Region)
+		if given.Endpoint == "" && given.Addressing == "" { // A profile's addressing is not meant for the endpoint of a replica's file.
+			settings.Addressing = addressingOfProfile(ctx, profileIn(environment).Profile, settings.Endpoint)
+		}
 		key, err := retrieve(ctx, environment)
+		settings.Region = regionFor(ctx, settings, environment, key)
 		switch {
 		case errors.Is(err, errPlatform) && settings.AccessKeyID != "":
 			key, err = keyOf(settings)

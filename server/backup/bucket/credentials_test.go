@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/slim-cp/slim-cp/internal/config"
@@ -43,9 +44,11 @@ func TestThePlatformIsAskedOnlyIfTheFileSaysSo(t *testing.T) {
 	}
 }
 
-// If a request ever went to Amazon, it would end at a closed port of this machine.
+// If a request ever went to Amazon, it would end at a closed port of this machine. The metadata service is off,
+// unless a test puts a mock in its place.
 func TestMain(m *testing.M) {
 	must.Value(0, errors.Join(os.Setenv("HTTPS_PROXY", "http://127.0.0.1:1"), os.Setenv("NO_PROXY", "127.0.0.0/8")))
+	must.Value(0, os.Setenv("AWS_EC2_METADATA_DISABLED", "true"))
 	m.Run()
 }
 
@@ -176,4 +179,118 @@ func TestAnErrorHidesASessionToken(t *testing.T) {
 	})
 	_, err := open(t, bucket.ForCommand(config.S3{})).List(t.Context(), "s3://backups", false)
 	wantError(t, err, "ExpiredToken: (hidden) has expired")
+}
+
+func TestACommandTakesTheAddressingOfItsProfile(t *testing.T) {
+	const virtual, named = "s3 =\n  addressing_style = virtual\n", "http://storage.test" // No request is made.
+	for _, c := range []struct {
+		profiles, profile, endpoint string
+		given                       config.S3
+		want                        string
+	}{
+		{profiles: "[default]\n" + virtual, endpoint: named, want: "host"},
+		{profiles: "[profile default]\ns3 =\n  addressing_style = path\n", want: "path"},
+		{profiles: "\ufeff[default] # mine\r\nS3=\r\n\ta = b\r\n\r\n; c\r\n\taddressing_style=virtual\r\n", endpoint: named, want: "host"},
+		{profiles: "[default]\n  region = r\n  s3 =\n    addressing_style = virtual\n", endpoint: named, want: "host"},
+		{profiles: "[default]\n[profile  prod ]\n" + virtual + "[profile b]\n", profile: "prod", endpoint: named, want: "host"},
+		{profiles: "[default]\n" + virtual + "[profile prod]\n[services prod]\n" + virtual, profile: "prod", endpoint: named},
+		{profiles: "[default]\ns3 =\nsts =\n  addressing_style = virtual\n", endpoint: named},
+		{profiles: "[default]\ns3 =\n  addressing_style = auto\n", endpoint: named},
+		{profiles: "[default]\n" + virtual, endpoint: "http://127.0.0.1:1"},
+		{profiles: "[default]\n" + virtual},
+		{profiles: "[default]\n" + virtual, endpoint: named, given: config.S3{Addressing: "path"}, want: "path"},
+		{profiles: "[default]\n" + virtual, given: config.S3{Endpoint: named}},
+	} {
+		withProfiles(t, c.profiles)
+		t.Setenv("AWS_PROFILE", c.profile)
+		t.Setenv("AWS_ENDPOINT_URL", c.endpoint)
+		c.given.AccessKeyID, c.given.SecretAccessKey = "id", "s"
+		if found, _, err := bucket.ForCommand(c.given)(t.Context()); err != nil || found.Addressing != c.want {
+			t.Errorf("%+v: the addressing is %q, %v", c, found.Addressing, err)
+		}
+		if found, _, err := bucket.ForReplica(c.given)(t.Context()); err != nil || found.Addressing != c.given.Addressing {
+			t.Errorf("%+v: a replica's addressing is %q, %v", c, found.Addressing, err)
+		}
+	}
+}
+
+func TestACommandIgnoresConfiguredEndpointsIfItIsToldTo(t *testing.T) {
+	const ofVariable, ofFile = "http://127.0.0.3", "http://127.0.0.4" // No request is made.
+	for _, c := range []struct{ variable, profile, given, want string }{
+		{"true", "false", "", ""}, {"", "true", "", ""}, {"false", "true", "", ofVariable}, {"true", "true", ofFile, ofFile},
+	} {
+		withProfiles(t, "[default]\nendpoint_url = http://127.0.0.2\nservices = own\nignore_configured_endpoint_urls = "+c.profile+
+			"\n[services own]\ns3 =\n  endpoint_url = http://127.0.0.2\n")
+		t.Setenv("AWS_ENDPOINT_URL_S3", ofVariable)
+		t.Setenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", c.variable)
+		found, _, err := bucket.ForCommand(config.S3{Endpoint: c.given, AccessKeyID: "id", SecretAccessKey: "s"})(t.Context())
+		if err != nil || found.Endpoint != c.want {
+			t.Errorf("%+v: the endpoint is %q, %v", c, found.Endpoint, err)
+		}
+	}
+}
+
+// onEC2 puts a mock in the place of EC2's metadata service, and returns the count of requests for the machine's region.
+func onEC2(t *testing.T, profiles string, identity http.HandlerFunc) *atomic.Int32 {
+	t.Helper()
+	var asked atomic.Int32
+	service := withProfiles(t, profiles)
+	service.Override(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/latest/api/token":
+			w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "300")
+			fmt.Fprint(w, "token")
+		case "/latest/meta-data/iam/security-credentials/":
+			fmt.Fprint(w, "role")
+		case "/latest/meta-data/iam/security-credentials/role":
+			fmt.Fprint(w, `{"Code": "Success", "AccessKeyId": "id", "SecretAccessKey": "s", "Expiration": "2999-01-01T00:00:00Z"}`)
+		default:
+			asked.Add(1)
+			identity(w, r)
+		}
+	})
+	for name, value := range map[string]string{
+		"AWS_EC2_METADATA_SERVICE_ENDPOINT": service.URL, "AWS_EC2_METADATA_DISABLED": "false", "AWS_WEB_IDENTITY_TOKEN_FILE": "",
+		"AWS_CONTAINER_CREDENTIALS_FULL_URI": "", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "",
+	} {
+		t.Setenv(name, value)
+	}
+	return &asked
+}
+
+func TestTheMachinesRegionIsAskedForOnlyWithItsRole(t *testing.T) {
+	byRole, byKey := config.S3{PlatformIdentity: true}, config.S3{AccessKeyID: "id", SecretAccessKey: "s"}
+	for _, c := range []struct {
+		settings       config.S3
+		profiles, want string
+		requests       int32
+	}{
+		{byRole, "", "eu-north-1", 1},
+		{byRole, "[default]\nregion = us-east-1\n", "us-east-1", 0},
+		{config.S3{PlatformIdentity: true, Region: "of-setting"}, "", "of-setting", 0},
+		{byKey, "", "us-east-1", 0},
+		// The key is not the machine's, so the machine may be outside EC2, where the request would wait for its deadline.
+		{byRole, "[default]\naws_access_key_id = id\naws_secret_access_key = s\n", "us-east-1", 0},
+	} {
+		for _, access := range []bucket.Access{bucket.ForReplica(c.settings), bucket.ForCommand(c.settings)} {
+			asked := onEC2(t, c.profiles, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"region": "eu-north-1"}`) })
+			if found, _, err := access(t.Context()); err != nil || found.Region != c.want || asked.Load() != c.requests {
+				t.Errorf("%+v: the region is %q after %d requests, %v", c, found.Region, asked.Load(), err)
+			}
+		}
+	}
+}
+
+func TestAMachineThatNamesNoRegionStillHasItsKey(t *testing.T) {
+	for name, identity := range map[string]http.HandlerFunc{
+		"not found": http.NotFound,
+		"no region": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"region": "a/b c"}`) },
+		"no answer": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
+	} {
+		asked := onEC2(t, "", identity)
+		found, key, err := bucket.ForReplica(config.S3{PlatformIdentity: true})(t.Context())
+		if err != nil || key.AccessKeyID != "id" || found.Region != "us-east-1" || asked.Load() == 0 {
+			t.Errorf("%s: the key is %q and the region %q after %d requests, %v", name, key.AccessKeyID, found.Region, asked.Load(), err)
+		}
+	}
 }

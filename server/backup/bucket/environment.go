@@ -12,6 +12,7 @@ import (
 	"os"
 	"regexp"
 	"sync"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awsconfig "github.com/aws/aws-sdk-go-v2/config"
@@ -27,6 +28,9 @@ import (
 	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
+
+// machineRegionTimeout bounds the request for an EC2 machine's region. The metadata service answers within milliseconds.
+const machineRegionTimeout = time.Second
 
 // errPlatform ends the library's search for a key where it would ask a cloud's metadata address.
 var errPlatform = errors.New("the role of a pod or a machine needs a replica's file with platform_identity: true")
@@ -64,8 +68,12 @@ func (c roleClient) AssumeRoleWithWebIdentity(
 
 // loadEnvironment lets Amazon's library read its variables and profiles.
 func loadEnvironment(ctx context.Context, settings config.S3) (aws.Config, error) {
-	return loadWithFiles(ctx, settings, cmp.Or(os.Getenv("AWS_CONFIG_FILE"), awsconfig.DefaultSharedConfigFilename()),
-		cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), awsconfig.DefaultSharedCredentialsFilename()))
+	keys := cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), awsconfig.DefaultSharedCredentialsFilename())
+	return loadWithFiles(ctx, settings, profilesPath(), keys)
+}
+
+func profilesPath() string {
+	return cmp.Or(os.Getenv("AWS_CONFIG_FILE"), awsconfig.DefaultSharedConfigFilename())
 }
 
 func loadWithFiles(ctx context.Context, settings config.S3, profiles, keys string) (loaded aws.Config, err error) {
@@ -174,10 +182,30 @@ func askForMFACode() (code string, err error) {
 	return code, nil
 }
 
-// endpointIn returns the endpoint of S3 in the variables, or else in the profile, or "".
+// endpointIn returns the endpoint of S3 in the variables, or else in the profile. It returns "" if they have none, or
+// say that their endpoints are to be ignored.
 func endpointIn(ctx context.Context, environment aws.Config) string {
+	if isIgnored, _, _ := awsconfig.GetIgnoreConfiguredEndpoints(ctx, environment.ConfigSources); isIgnored { // It only reads fields.
+		return ""
+	}
 	ofProfile, _, _ := profileIn(environment).GetServiceBaseEndpoint(ctx, "S3") // It only looks into a map.
 	return cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), ofProfile, aws.ToString(environment.BaseEndpoint))
+}
+
+// regionFor returns the region of the settings, the variables or the profile, or else of the EC2 machine, or else the default.
+// It asks the metadata service only if that has just handed out the key, so a machine outside EC2 never waits for it.
+func regionFor(ctx context.Context, settings config.S3, environment aws.Config, key aws.Credentials) string {
+	named := cmp.Or(regionOf(settings), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), profileIn(environment).Region)
+	if named != "" || key.Source != ec2rolecreds.ProviderName {
+		return cmp.Or(named, defaultRegion)
+	}
+	ctx, cancel := context.WithTimeout(ctx, machineRegionTimeout)
+	defer cancel()
+	machine, err := imds.NewFromConfig(environment).GetRegion(ctx, nil)
+	if err != nil || !config.IsRegion(machine.Region) {
+		return defaultRegion // The storage's answer names the bucket's region too.
+	}
+	return machine.Region
 }
 
 func profileIn(environment aws.Config) awsconfig.SharedConfig {

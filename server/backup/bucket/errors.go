@@ -3,8 +3,10 @@ package bucket
 import (
 	"context"
 	"errors"
+	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -16,7 +18,14 @@ import (
 const maxReasonBytes = 600
 
 // requestError is why a request has failed. It wraps nothing, since a storage may repeat the request's key.
-type requestError struct{ code, reason string }
+type requestError struct {
+	code, reason string
+	// isBucketHostUnknown is true if DNS does not know the host that has the bucket's name before the endpoint's.
+	isBucketHostUnknown bool
+}
+
+// addressingCodes are the codes with which storages answer a request that has the bucket's name in the wrong place.
+var addressingCodes = []string{minio.NoSuchBucket, "PathStyleDomainForbidden", "SecondLevelDomainForbidden", "VirtualHostDomainRequired"}
 
 func (e *requestError) Error() string { return e.reason }
 
@@ -25,6 +34,12 @@ func IsMissing(err error) bool { return hasCode(err, minio.NoSuchKey) }
 
 // IsDenied reports whether an error says that the key lacks a right.
 func IsDenied(err error) bool { return hasCode(err, minio.AccessDenied) }
+
+// MayBeMisaddressed reports whether a request might succeed with the other addressing.
+func MayBeMisaddressed(err error) bool {
+	failed, ok := errors.AsType[*requestError](err)
+	return ok && (failed.isBucketHostUnknown || slices.Contains(addressingCodes, failed.code))
+}
 
 func hasCode(err error, code string) bool {
 	failed, ok := errors.AsType[*requestError](err)
@@ -58,5 +73,7 @@ func (s *Storage) explain(ctx context.Context, err error) error {
 			text += " (through the proxy " + proxy.Host + ", which may have answered itself)"
 		}
 	}
-	return &requestError{code: code, reason: text}
+	lookup, ok := errors.AsType[*net.DNSError](err)
+	isUnknown := ok && lookup.IsNotFound && s.endpoint != nil && strings.HasSuffix(lookup.Name, "."+s.endpoint.Hostname())
+	return &requestError{code: code, reason: text, isBucketHostUnknown: isUnknown}
 }

@@ -58,7 +58,8 @@ func newTransport(ctx context.Context, caFile string) (*http.Transport, error) {
 type downloadKey struct{}
 
 // checkedAnswers is a transport that bounds the answers which the library decodes in memory, and refuses
-// those that the library would take for a success. It repeats reads, since the library ignores Retry-After.
+// those that the library would take for a success. It repeats reads, since the library ignores Retry-After,
+// and rewrites lists of versions.
 type checkedAnswers struct{ http.RoundTripper }
 
 func (c checkedAnswers) RoundTrip(request *http.Request) (*http.Response, error) {
@@ -79,7 +80,11 @@ func (c checkedAnswers) RoundTrip(request *http.Request) (*http.Response, error)
 	}
 	answer.Body = http.MaxBytesReader(nil, answer.Body, maxAnswerBytes)
 	if hasSucceeded {
-		if err := checkSuccess(request.Method, answer); err != nil {
+		err := checkSuccess(request.Method, answer)
+		if query := request.URL.Query(); err == nil && query.Has("versions") {
+			err = rewriteVersions(query, answer)
+		}
+		if err != nil {
 			return nil, errors.Join(err, answer.Body.Close())
 		}
 	}

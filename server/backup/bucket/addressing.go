@@ -1,0 +1,60 @@
+package bucket
+
+import (
+	"context"
+	"net"
+	"os"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/internal/files/input"
+)
+
+// addressingOfProfile returns the addressing that a profile asks for at an endpoint: "host", "path", or "" for the default.
+// An IP address cannot have a bucket's name before it. At Amazon the default is "host" for each name that allows it.
+func addressingOfProfile(ctx context.Context, profile, endpoint string) string {
+	path := profilesPath()
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // The library has emptied a pipe.
+		return ""
+	}
+	content, _ := input.Read(ctx, path, input.Settings) // loadEnvironment has reported a file that is needed and unreadable.
+	content, _ = input.DecodeCredential(content)
+	switch addressingStyleIn(string(content), profile) {
+	case "path":
+		return "path"
+	case "virtual":
+		if parsed, err := parseEndpoint(endpoint); err == nil && net.ParseIP(parsed.Hostname()) == nil {
+			return "host"
+		}
+	}
+	return ""
+}
+
+// addressingStyleIn returns a profile's addressing_style in a file of profiles, or "". Amazon's library for Go drops that
+// setting. It is indented below the key s3:
+//
+//	[profile prod]
+//	s3 =
+//	  addressing_style = virtual
+func addressingStyleIn(profiles, profile string) (style string) {
+	var section, parent string // parent is the last key of the section itself
+	var parentIndent int
+	for line := range strings.Lines(profiles) {
+		indent := len(line) - len(strings.TrimLeft(line, " \t"))
+		if comment := strings.IndexAny(line, "#;"); comment >= 0 {
+			line = line[:comment]
+		}
+		line = strings.TrimSpace(line)
+		key, value, isSetting := strings.Cut(line, "=")
+		key = strings.ToLower(strings.TrimSpace(key))
+		switch {
+		case strings.HasPrefix(line, "["):
+			section, parent = strings.Join(strings.Fields(strings.Trim(line, "[]")), " "), ""
+		case !isSetting:
+		case parent == "" || indent <= parentIndent:
+			parent, parentIndent = key, indent
+		case parent == "s3" && key == "addressing_style" && (section == "profile "+profile || section == "default" && profile == section):
+			style = strings.TrimSpace(value)
+		}
+	}
+	return style
+}

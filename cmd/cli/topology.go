@@ -37,10 +37,12 @@ func topologyCommand(c *client.Client, printer *output.Printer) *cobra.Command {
 			"topology, rules for names, enforced connection settings, registration authentication, limits and the timers of sessions. " +
 			"What the file leaves out falls back to its default. The rest of a replica's file is checked and not used.\n\n" +
 			"It first prints each key that will change, and the effects. Without --force it refuses a file that would part groups in use, " +
-			"refuse a running name, end a secret that a node uses, or take a hub in use out of the guard; " +
+			"make their path too long, refuse a running name, end a secret that a node uses, " +
+			"leave a group that has nodes without a secret, or take a hub in use out of an enforced guard.trusted; " +
+			"one whose enforced guard trusts no group that has a node; " +
 			"one that lacks the topology, the authentication, the rules or the guard that the fleet has; " +
 			"and a new rule that evidently matches nothing.\n\n" +
-			"In a fleet with sidecars or invitations, new segments that keep groups apart need the section guard.",
+			"In a fleet with sidecars or invitations, new segments that keep groups apart need the section guard, also with --force.",
 		RunE: func(command *cobra.Command, _ []string) error {
 			if a.exitCode && !a.dryRun {
 				return exit.UsageErrorf("--exit-code needs --dry-run")

@@ -16,7 +16,7 @@ import (
 
 // This file sends the sidecar's status report, and receives the list of replicas (protocol H9).
 
-// fileCheckInterval is how often an attached sidecar rereads its files, and retries a failed write.
+// fileCheckInterval is how often an attached sidecar looks for a new secret, and retries a failed write.
 const fileCheckInterval = 2 * time.Second
 
 // statusReport retries the sidecar's failed file writes, and returns its status report for the cluster.
@@ -29,8 +29,8 @@ func (s *Sidecar) statusReport() *slimcppb.SidecarReport {
 	if s.options.LinkTrust != nil {
 		failures = s.options.LinkTrust.WriteFailures()
 	}
-	if s.options.RetryFileWrites != nil {
-		failures = append(failures, s.options.RetryFileWrites()...)
+	for _, retry := range s.options.RetryFileWrites {
+		failures = append(failures, retry())
 	}
 	failures = slices.DeleteFunc(failures, func(failure string) bool { return failure == "" })
 	report := &slimcppb.SidecarReport{Version: s.options.Version, WriteFailure: strings.Join(failures, "; "), Guards: s.options.LinkTrust != nil}

@@ -234,6 +234,7 @@ func TestFilesFollowTheCAFileAndOutlastARestart(t *testing.T) {
 		expect(t, "a bad block is added", os.WriteFile(second, appendCertificate(secondCA, []byte("bad")), 0o600) == nil)
 		has := func(ca []byte) bool { return bytes.Contains(must.Value(os.ReadFile(a.path(neighboursFile))), ca) }
 		for _, a.files.caFile = range []string{first, second, "missing.pem"} {
+			synctest.Sleep(rereadInterval)
 			a.Refresh()
 		}
 		expect(t, "the last readable CAs count", has(secondCA) && !has(firstCA))

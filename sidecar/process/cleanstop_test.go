@@ -3,7 +3,9 @@ package process
 import (
 	"context"
 	"crypto/tls"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -95,9 +97,22 @@ func runNode(ctx context.Context, dir, address string) {
 
 func TestCleanStopOutlastsTheSidecarUntilAReplicaHasServedTheNode(t *testing.T) {
 	options := Options{Dir: t.TempDir(), Logger: hclog.NewNullLogger()}
-	options.saveCleanStop(true)
+	(&cleanStopRecord{dir: options.Dir, logger: options.Logger}).set(true)
 	if said := runSite(t, options); !said.GetFollowsCleanStop() {
 		t.Errorf("the registration has the note %v", said)
 	}
 	shortWait.UntilTrue(t, "the clean stop is forgotten", func() bool { return !fileExists(options.Dir, cleanStopFile) })
+}
+
+func TestCleanStopThatCannotBeForgottenIsReportedAndRetried(t *testing.T) {
+	options := Options{Dir: t.TempDir(), Version: "test"}
+	obstacle := filepath.Join(options.Dir, cleanStopFile, "obstacle")
+	must.Succeed(t, os.MkdirAll(obstacle, 0o700))
+	runSite(t, options)
+	isReported := func() bool {
+		return strings.Contains(must.Value(Status(t.Context(), options.Dir)).String(), cleanStopFile+": ")
+	}
+	shortWait.UntilTrue(t, "the status names the file", isReported)
+	must.Succeed(t, os.Remove(obstacle))
+	shortWait.UntilTrue(t, "the clean stop is forgotten", func() bool { return !isReported() && !fileExists(options.Dir, cleanStopFile) })
 }

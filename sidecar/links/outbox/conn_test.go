@@ -139,6 +139,30 @@ func TestSlowLineDelaysNeitherPingsNorOtherSessions(t *testing.T) {
 	}
 }
 
+func TestLineThatBlocksAtAPingHoldsUpTheNodeBrieflyAfterAMessageAndOneStepOnAQuietLink(t *testing.T) {
+	for earlierPings, want := range []time.Duration{idleReadAheadDelay, stepTime} {
+		withLink(t, func(t *testing.T, l *link) {
+			ping := func() {
+				l.toSite.do(func(f *http2.Framer) error { return f.WritePing(false, [8]byte{}) })
+				synctest.Wait()
+			}
+			l.send(chat, 100)
+			synctest.Sleep(time.Second)
+			for range earlierPings {
+				ping()
+			}
+			l.with(func() { l.lineRate = 1 })
+			ping()
+			if waited := l.send(bulk, 3*MB); waited != want {
+				t.Errorf("after %d pings the node waits %v, want %v", earlierPings, waited, want)
+			}
+			if missing := l.missing(); len(missing) > 0 {
+				t.Errorf("missing: %v", missing)
+			}
+		})
+	}
+}
+
 func TestSessionsShareALineByBytes(t *testing.T) {
 	withLink(t, func(t *testing.T, l *link) {
 		l.with(func() { l.lineRate = 100 * kB })

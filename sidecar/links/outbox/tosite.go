@@ -12,6 +12,11 @@ import (
 // more to read, and else after idleReadAheadDelay, so that a stream of small messages fires no timer.
 const busyReadAheadDelay, idleReadAheadDelay = 2 * time.Millisecond, 100 * time.Millisecond
 
+// A link that has twice in a row carried no more than keepaliveBytes is quiet, and its write blocks only if
+// the site has stopped reading. Its quietReadAheadDelay outlasts the pause between two pings. A timer that
+// fired after each ping would cost an idle hub a fifth more CPU time.
+const keepaliveBytes, quietReadAheadDelay = 2 * (frames.HeaderBytes + 8), stepTime
+
 // Read returns the next frames for the site. p must be longer than a frame's header.
 func (c *Conn) Read(p []byte) (int, error) {
 	if len(p) <= frames.HeaderBytes {
@@ -34,11 +39,15 @@ func (c *Conn) Read(p []byte) (int, error) {
 		n += c.handOn(p[n:])
 	}
 	c.isCallerAway = true
+	isQuiet := max(n, c.lastReadBytes) <= keepaliveBytes
+	c.lastReadBytes = n
 	switch {
 	case c.hasBacklog:
 		c.startReadingAhead()
 	case n >= len(p)-frames.HeaderBytes:
 		c.readAhead.Reset(busyReadAheadDelay)
+	case isQuiet:
+		c.readAhead.Reset(quietReadAheadDelay)
 	default:
 		c.readAhead.Reset(idleReadAheadDelay)
 	}

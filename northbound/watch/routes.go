@@ -19,7 +19,7 @@ type hubTracker struct {
 	hubsOnPaths func(*fsm.View) []string
 	// last has the hubs that paths passed most recently. It stays while they pass none, as when all hubs are down.
 	last []string
-	// left has the hubs that the routes have moved away from, until they are back.
+	// left has the hubs that the routes have moved away from, until all routes are back.
 	left []string
 }
 
@@ -40,17 +40,20 @@ func (t *hubTracker) moves(before, after *fsm.View) []*slimcppb.Event {
 		return nil
 	}
 	source, target, direction := without(from, to), without(to, from), " to "
-	detail := "from "
-	if len(source) == 0 {
+	detail, isPartial := "from ", len(source) == 0
+	if isPartial {
 		source, detail = from, "partly from "
 	}
 	if len(target) == 0 {
 		target = to
 	}
-	if len(without(target, t.left)) == 0 && !isOutOfService(after, source[0], target[0]) {
-		t.left, direction = nil, " back to "
-	} else {
+	switch isReturn := len(without(target, t.left)) == 0 && !isOutOfService(after, source[0], target[0]); {
+	case !isReturn:
 		t.left = source
+	case isPartial: // The other routes have yet to return.
+		direction = " back to "
+	default:
+		t.left, direction = nil, " back to "
 	}
 	event := clusterEvent("routes", "MOVED", detail+strings.Join(source, ", ")+direction+strings.Join(target, ", "))
 	event.Groups = slices.Sorted(slices.Values(slices.Concat(source, target)))

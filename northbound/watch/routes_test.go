@@ -88,6 +88,8 @@ func TestEventsDescribeEachKindOfMove(t *testing.T) {
 		watcher := from(history, w.View(), slimcppb.EventKind_EVENT_KIND_CLUSTER)
 		for i, step := range []struct{ hubs, want string }{
 			{"a b", "partly from a to b"}, {"a", "from b back to a"}, {"", ""}, {"b", "from a to b"},
+			{"a b", "partly from b back to a"}, {"b", "from a to b"}, {"a b", "partly from b back to a"}, {"a", "from b back to a"},
+			{"b", "from a to b"},
 		} {
 			mu.Lock()
 			current = strings.Fields(step.hubs)

@@ -107,7 +107,9 @@ func (api *API) status(ctx context.Context, arguments url.Values) (any, error) {
 func (api *API) explain(ctx context.Context, a url.Values) (any, error) {
 	var explanation *slimcppb.Explanation
 	var err error
+	groups := []string{a.Get("a"), a.Get("b")}
 	if a.Has("name") {
+		groups = []string{a.Get("group")}
 		explanation, err = api.service.ExplainRoute(ctx, &slimcppb.ExplainRouteRequest{Name: a.Get("name"), Group: a.Get("group"), Caller: a.Get("caller")})
 	} else {
 		explanation, err = api.service.ExplainLink(ctx, &slimcppb.ExplainLinkRequest{GroupA: a.Get("a"), GroupB: a.Get("b")})
@@ -115,7 +117,21 @@ func (api *API) explain(ctx context.Context, a url.Values) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return withMentions(api.store.View(), explanation, append(causesAndRemedies(explanation.GetFindings()), explanation.GetLines()...))
+	view := api.latestView()
+	for _, group := range groups {
+		if err := checkGroupsExist(view, group); err != nil && !isKeptOut(view.View, group, explanation) {
+			return nil, err
+		}
+	}
+	return withMentions(view.View, explanation, append(causesAndRemedies(explanation.GetFindings()), explanation.GetLines()...))
+}
+
+// isKeptOut reports whether an eviction or a limit may be why a group is unknown. The explanation then says so,
+// which helps more than "not found".
+func isKeptOut(view *fsm.View, group string, explanation *slimcppb.Explanation) bool {
+	return view.Evicted(group, "") || slices.ContainsFunc(explanation.GetFindings(), func(f *slimcppb.Finding) bool {
+		return f.GetReason() == slimcppb.Reason_REASON_LIMIT_REACHED
+	})
 }
 
 // querySemaphore lets one query run at a time.

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound"
 	"github.com/slim-cp/slim-cp/northbound/console"
@@ -244,6 +246,45 @@ func TestRefusedNodeHasAFindingAndAPage(t *testing.T) {
 				t.Errorf("%s answers %s", path, response.Body)
 			}
 		}
+	})
+}
+
+func TestRulesShowTheServicesThatMustRun(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		only := &slimcppb.GroupList{Groups: []string{"a"}}
+		w.Join("a", "1").Announce(world.Name("runs"))
+		w.Converge()
+		w.SetRules(&slimcppb.NameRule{Match: "org/ns/*", Announce: only}, &slimcppb.NameRule{Match: "org/ns/own", Announce: only})
+		config := proto.CloneOf(w.View().Fleet())
+		config.RequiredServices = []*slimcppb.RequiredService{
+			{Service: "org/ns/own", MinInstances: 2}, {Service: "org/ns/runs", MinInstances: 1}, {Service: "other/ns/app", MinInstances: 3},
+		}
+		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
+		got := get[page](t, w, "/rules").cells("rule", "min", "missing", "wider")
+		want := []string{"org/ns/own 2 2 <nil>", "other/ns/app 3 3 ", "org/ns/*  0 <nil>", "org/ns/runs 1 0 org/ns/*"}
+		if !slices.Equal(got, want) {
+			t.Errorf("the rules are %q, want %q", got, want)
+		}
+	})
+}
+
+func TestExplainTellsAnUnknownGroupFromOneThatIsKeptOut(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		w.Join("berlin", "1").Announce(world.Name("app"))
+		w.Converge()
+		expect := func(question, want string) {
+			t.Helper()
+			response := httptest.NewRecorder()
+			api := console.NewAPI(northbound.NewService(northbound.Options{Reader: readerOf{w}}), w.Store())
+			api.ServeHTTP(response, httptest.NewRequest("GET", "/explain?"+question, nil))
+			if !strings.Contains(response.Body.String(), want) {
+				t.Errorf("%s: no %s in %s", question, want, response.Body)
+			}
+		}
+		expect("name=org/ns/app&group=brelin", `"asked":"brelin","nearest":"berlin"`)
+		expect("a=berlin&b=tokyo", `"asked":"tokyo"`)
+		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "tokyo"}}})
+		expect("a=berlin&b=tokyo", "it is evicted")
 	})
 }
 

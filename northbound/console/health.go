@@ -32,6 +32,7 @@ type diagnosedView struct {
 	health            func() *diagnose.Health
 	stallLabelByGroup func() map[string]string
 	hubByGroup        func() map[string]diagnose.Hub
+	missingInstances  func() map[string]int
 	groupRows         func() map[string]*slimcppb.GroupRow
 }
 
@@ -58,6 +59,7 @@ func (api *API) withDiagnosis(view *fsm.View) *diagnosedView {
 		health:            sync.OnceValue(func() *diagnose.Health { return report().Health() }),
 		stallLabelByGroup: sync.OnceValue(func() map[string]string { return stallLabelsByGroup(report()) }),
 		hubByGroup:        sync.OnceValue(func() map[string]diagnose.Hub { return diagnose.Hubs(view) }),
+		missingInstances:  sync.OnceValue(func() map[string]int { return report().MissingInstances() }),
 		groupRows:         sync.OnceValue(func() map[string]*slimcppb.GroupRow { return rows.Groups(view) }),
 	}
 }

@@ -57,12 +57,44 @@ func (t *table) addInstanceRows() {
 	}
 }
 
+// minInstancesByService returns the min_instances of each service that must run, as text.
+func minInstancesByService(view *fsm.View) map[string]string {
+	all := map[string]string{}
+	for _, required := range view.Fleet().GetRequiredServices() {
+		all[required.GetService()] = strconv.FormatUint(uint64(required.GetMinInstances()), 10)
+	}
+	return all
+}
+
+// addRuleRows adds a row for each rule. As in "topology show", min_instances joins the rule that names its service,
+// or is a rule of its own.
 func (t *table) addRuleRows() {
+	minInstances := minInstancesByService(t.view)
+	t.addRoutingRuleRows(minInstances)
+	for service, least := range minInstances {
+		parts := strings.SplitN(service, "/", 3)
+		wider, _ := t.view.RuleOf(fsm.Name{C0: parts[0], C1: parts[1], C2: parts[2]})
+		if wider.Match == service {
+			continue
+		}
+		h, missing, everyGroup := good, t.diagnosis.missingInstances()[service], groupListOf([]string{"*"})
+		if missing > 0 {
+			h = waiting
+		}
+		finish := func(r row) {
+			r["onlyCounts"], r["wider"], r["missing"], r["announce"], r["export"] = true, wider.Match, missing, everyGroup, everyGroup
+		}
+		if !t.addRow(h, finish, "rule", service, "min", least) {
+			return
+		}
+	}
+}
+
+func (t *table) addRoutingRuleRows(minInstances map[string]string) {
 	config := t.view.Fleet().GetNames()
 	mode := "ENFORCED"
 	switch {
 	case len(config.GetRules()) == 0:
-		t.Note = "There are no rules: every group may announce every name."
 		return
 	case config.GetReport():
 		mode, t.Note = "REPORTED", "Mode: report. The rules only show what they would refuse, and change no route."
@@ -85,15 +117,22 @@ func (t *table) addRuleRows() {
 	}
 	for _, rule := range config.GetRules() {
 		h, prefer, announce, export := good, "", groups(rule.GetAnnounce()), groups(rule.GetExport())
-		if refused[rule.GetMatch()] > 0 {
+		least, missing := minInstances[rule.GetMatch()], 0
+		if least != "" {
+			missing = t.diagnosis.missingInstances()[rule.GetMatch()]
+		}
+		if refused[rule.GetMatch()] > 0 || missing > 0 {
 			h = waiting
 		}
 		if rule.GetNearest() {
 			prefer = "nearest"
 		}
-		finish := func(r row) { r["announce"], r["export"] = groupListOf(announce), groupListOf(export) }
+		finish := func(r row) {
+			r["announce"], r["export"], r["missing"] = groupListOf(announce), groupListOf(export), missing
+		}
 		if !t.addRow(h, finish, "rule", rule.GetMatch(), "mode", mode, "announce", strings.Join(announce, " "), "export", strings.Join(export, " "),
-			"prefer", prefer, "names", strconv.Itoa(matched[rule.GetMatch()]), "refused", strconv.Itoa(refused[rule.GetMatch()])) {
+			"prefer", prefer, "min", least,
+			"names", strconv.Itoa(matched[rule.GetMatch()]), "refused", strconv.Itoa(refused[rule.GetMatch()])) {
 			return
 		}
 	}

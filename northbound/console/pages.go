@@ -132,6 +132,9 @@ func describeService(view *fsm.View, name fsm.Name) row {
 		"name": fsm.ServiceOf(name), "instances": instances, "announcements": announcements, "refused": refused,
 		"groups": groupListOf(slices.SortedFunc(maps.Keys(groups), naturalCompare)),
 	}
+	if least, ok := minInstancesByService(view)[fsm.ServiceOf(name)]; ok {
+		page["minInstances"] = least
+	}
 	if rule, ok := view.RuleOf(name); ok {
 		page["rule"] = row{
 			"match": rule.Match, "enforced": rule.Enforced, "nearest": rule.Nearest,

@@ -32,6 +32,7 @@ const turn = (name) => page.locator(".tabs").getByRole("button", { name }).click
 const visit = (view, query) => page.goto(`${origin}/console/#${view}?${new URLSearchParams(query)}`);
 const titled = (text) => page.waitForFunction((title) => document.title === title, text);
 const firstRow = (text) => see("tbody tr:first-child", text);
+const timesShown = async (text) => (await page.locator("body").innerText()).split(text).length - 1;
 
 // inspect checks the view in the dark, on a phone and in the light.
 async function inspect(name) {
@@ -44,6 +45,23 @@ async function inspect(name) {
     if (await page.evaluate("document.documentElement.scrollWidth > innerWidth")) faults.push(`${name}, ${look}: wider than the window`);
     if (pictures) await page.screenshot({ path: `${pictures}/${name}-${look}.png` });
   }
+}
+
+async function checkRepair() {
+  cause("a replica's log is damaged");
+  await see("#alert .waiting", /^cp-3: it has repaired itself.*raft.db is damaged.*Help: a replica has repaired itself$/);
+  await see("main li", /^cp-3: it has repaired itself.*check its disk, then run "slim-cp cluster discard-set-aside"/);
+  await see(".figures", "Failure tolerance1");
+  await count("tbody tr", 3);
+}
+
+async function checkFailingSchedule() {
+  cause("a replica cannot save its snapshots");
+  await see("#alert .waiting", /cp-3 cannot save its snapshots: cluster.snapshots.path: not a directory.*Help: backups fail/);
+  await see(".figures", /seconds? agofails at cp-3/);
+  await see(".figures .waiting", "ago");
+  assert.equal(await timesShown("not a directory"), 1);
+  await page.waitForFunction(() => /^(?!converged).*backups fail · Cluster/.test(document.title));
 }
 
 async function small() {
@@ -91,15 +109,13 @@ async function small() {
   await open("Cluster");
   await see(".figures", "Failure tolerance1");
   await see(".figures", /Last snapshot\d+ seconds? agoLast uploadno bucketCertificate expiresno TLS/);
-  cause("a replica cannot save its snapshots");
-  await see(".figures", /seconds? agofails at cp-3: cluster.snapshots.path: not a directory/);
-  await see("#alert .waiting", /cp-3 cannot save its snapshots: .*not a directory.*Help: backups fail/);
-  await see(".figures .waiting", "ago");
+  await checkRepair();
+  await checkFailingSchedule();
   cause("the leader dies");
   await see(".figures", /Leadercp-[23]Failure tolerance0/);
   await see("tr", /cp-1.*unreachable.*Help: a replica is down/);
   await see(".figures", "Last uploadunknownno answer from cp-1");
-  await page.waitForFunction(() => /^(?!converged).*cp-1 unreachable · Cluster/.test(document.title));
+  await page.waitForFunction(() => /^(?!converged).*cp-1 unreachable.* · Cluster/.test(document.title));
   await inspect("cluster");
   await open("Events");
   await see("tr", /cp-[23] leads in term/);
@@ -174,6 +190,41 @@ async function large() {
   await see(".count", "8 of 2,100 nodes");
 }
 
+async function askWhoServes(group) {
+  await page.getByLabel("Who serves a group?").fill(group);
+  await page.keyboard.press("Enter");
+}
+
+async function checkUnknownCaller() {
+  await askWhoServes("gruop-4");
+  await see("main", "Group not foundDid you mean group-4?");
+  assert.equal(await timesShown("group forget"), 0);
+  await follow("group-4");
+  await see("main", "sessions from group group-4 are served by group group-1");
+}
+
+async function checkBlankCaller() {
+  await askWhoServes(" ");
+  assert.equal(await timesShown("sessions from group"), 0);
+}
+
+async function checkBadQuestions() {
+  await visit("explain", { a: "group-1", b: "tokyo" });
+  await see("main", "Group not foundThis replica knows no group tokyo.");
+  await visit("explain", { name: "acme", group: "group-1" });
+  await see("main", "accepted are C0/C1/C2");
+}
+
+async function checkRequiredServices() {
+  await see("tr", /^acme\/internal\/dbenforcedgroup-1no group110$/);
+  await see("tr", /^acme\/pay\/apias acme\/pay\/\*as acme\/pay\/\*2$/);
+  await follow("acme/pay/api");
+  await see(".count", /^1 of \d+ names$/);
+  await page.locator("tbody a").first().click();
+  await see(".facts", "Min. instances2");
+  await open("Rules");
+}
+
 async function pages() {
   await page.goto(origin);
   await see(".side", "name refused");
@@ -182,8 +233,9 @@ async function pages() {
   await page.locator(".side [href^='#/name']", { hasText: "acme/pay/api" }).first().click();
   await see(".figures", "Refused1Ruleacme/pay/*");
   await firstRow(/group-3\/node-1\s*refused/);
-  await page.getByLabel("Who serves a group?").fill("group-4 ");
-  await page.keyboard.press("Enter");
+  await checkUnknownCaller();
+  await checkBlankCaller();
+  await askWhoServes("group-4 ");
   await see("main", "sessions from group group-4 are served by group group-1");
   await turn("Events");
   await page.reload();
@@ -197,7 +249,8 @@ async function pages() {
   await follow("acme/pay/*");
   await count("tbody tr", 1);
   await open("Rules");
-  await count("tbody tr", 3);
+  await checkRequiredServices();
+  await count("tbody tr", 4);
   await firstRow(/acme\/pay\/\*enforcedgroup-1, group-2every groupnearest11/);
   await inspect("rules");
   await follow("acme/pay/*");
@@ -258,6 +311,7 @@ async function pages() {
   await see(".way", "group-4worksgroup-1worksgroup-3");
   await see("main", "the way back, from group group-3");
   await inspect("explain-way");
+  await checkBadQuestions();
   await visit("link", { a: "group-2", b: "group-3" });
   await see(".figures", "Statenot linked");
   cause("a site dies");
@@ -331,6 +385,11 @@ async function star() {
 
 const allIsWell = "Every node holds what it should";
 
+async function checkFailback() {
+  await see("tr", /moved\s*partly from group-2 back to group-1/);
+  await see("tr", /moved\s*from group-2 back to group-1/);
+}
+
 async function hubs() {
   await page.goto(origin);
   await see(".hub", /group-1\s*carries messages\s*traffic unknown/);
@@ -352,6 +411,7 @@ async function hubs() {
   await titled("degraded · Groups · slim-cp");
   await open("Events");
   await see("tr", /routes\s*moved\s*from group-1 to group-2/);
+  await checkFailback();
   await open("Map");
   await follow("Help: a hub is down");
   await see(".manual h2", "A hub is down");
@@ -412,6 +472,16 @@ const overlaps = () => page.locator(".canvas svg").evaluate((picture) => {
     [text.parentNode.querySelector("rect"), picture.parentNode].some((frame) => !within(boxes[i], frame.getBoundingClientRect())),
   ).map((text) => text.textContent);
 });
+
+async function checkFailingUploads(replicas) {
+  for (const { snapshots } of replicas) snapshots.upload = { url: "s3://backups/prod", ageMs: "180000", problem: "AccessDenied: <b>no</b>" };
+  await see("#alert .waiting", /^cp-1, cp-2 and cp-10 cannot upload their snapshots: AccessDenied: <b>no<\/b>. Help: backups fail$/);
+  await see(".figures", "Last upload3 minutes agofails at cp-1, cp-2 and cp-10");
+  assert.equal(await timesShown("AccessDenied"), 1);
+  await page.waitForFunction(() => /^(?!converged).*backups fail · Cluster/.test(document.title));
+  replicas[2].snapshots.upload.problem = "NoSuchBucket";
+  await see("#alert", /cp-1 and cp-10 cannot upload their snapshots: AccessDenied.* cp-2 cannot upload its snapshots: NoSuchBucket/);
+}
 
 async function traffic() {
   let fleet = hubFleet(12, ["carries", "spare"]);
@@ -502,8 +572,7 @@ async function traffic() {
   await page.locator("#alert").getByText("has repaired itself").first().waitFor({ state: "detached" });
   cluster.replicas[0].snapshots.upload = { url: "s3://backups/prod", ageMs: "180000", problem: "" };
   await see(".figures", "Last upload3 minutes agoto s3://backups/prod");
-  cluster.replicas[2].snapshots.upload = { url: "s3://backups/prod", problem: "AccessDenied: <b>no</b>" };
-  await see(".figures", "Last upload3 minutes agofails at cp-2: AccessDenied: <b>no</b>");
+  await checkFailingUploads(cluster.replicas);
   cluster.replicas[0].firstCertificate.notAfterUnixSeconds = "0";
   await see(".figures .bad", "not valid");
   assert.deepEqual(await page.locator("[data-label=Replica]").allInnerTexts(), ["cp-1", "cp-2", "cp-10"]);
@@ -511,7 +580,7 @@ async function traffic() {
   // The title of a tab in the background follows the fleet too.
   await page.evaluate(() => Object.defineProperty(document, "hidden", { value: true, configurable: true }));
   fleet = hubFleet(5, ["down", "carries"]);
-  await titled("degraded · Cluster · slim-cp");
+  await titled("degraded · backups fail · Cluster · slim-cp");
   await page.evaluate(() => delete document.hidden);
 
   // A replica without power refuses no request, so the bar must not wait for the request's timeout of 15 s.
@@ -543,6 +612,19 @@ async function token() {
   await see(".sheet", "cannot tell what there is");
 }
 
+// The bar that the last answer has caused must go too, since nobody knows whether it is still true.
+async function checkSteadyError() {
+  await see("#alert", "Not all replicas are healthy");
+  cause("all replicas die");
+  const refused = /^no replica serves the console: 127.0.0.11:[^;]*refused; 127.0.0.12:[^;]*refused; 127.0.0.13:[^;]*refused$/;
+  await titled("no answer · Map · slim-cp");
+  await see("#alert", refused);
+  for (let answers = 0; answers < 6; answers++) {
+    await page.waitForResponse("**/api/*");
+    assert.match(await page.locator("#alert").textContent(), refused);
+  }
+}
+
 async function proxied() {
   await page.goto(origin, { waitUntil: "commit" });
   await count(".group.good", 4);
@@ -564,8 +646,28 @@ async function proxied() {
   await see(".figures", "Fleetunknown");
   cause("the first one thaws");
   await page.locator("#alert .bad").waitFor({ state: "detached" });
+  await checkSteadyError();
   cause("the command ends");
   await see("#alert", "“slim-cp console” has ended");
+}
+
+async function checkEmptyRules() {
+  await visit("rules", {});
+  await see(".sheet", "There are no rules: every group may announce every name.");
+  assert.equal(await timesShown("There are no rules"), 1);
+}
+
+// No answer comes after this, so it ends a scenario.
+async function checkLoading() {
+  await page.route("**/api/*", () => {});
+  for (const [view, heading, query] of [
+    ["audit", "Audit"], ["events", "Events"], ["name", "a/b/c", { name: "a/b/c" }], ["cluster", "Cluster"], ["help", "Help"],
+    ["explain", "Explain", { a: "g", b: "h" }],
+  ]) {
+    await visit(view, query);
+    await see("h1", heading);
+    assert.equal(await timesShown("Loading…"), 1, `the view ${view} does not say that it is loading`);
+  }
 }
 
 // Here the browser has its own answers, and each differs from the one before.
@@ -580,6 +682,7 @@ async function refreshes() {
     rows: [++asked, asked + 1, asked + 2].map((i) => ({ node: `g/n${i % 3}`, group: "g", state: "CONNECTED", links: String(asked), names: "0" })),
   } }));
   const refreshed = async () => { for (const until = asked + 2; asked < until;) await page.waitForResponse("**/api/nodes?*"); };
+  await checkEmptyRules();
   await visit("nodes", {});
   const target = page.getByRole("link", { name: "g/n1" });
   await target.focus();
@@ -618,6 +721,7 @@ async function refreshes() {
   await page.setViewportSize(phone);
   await page.locator(".rows text").first().click();
   await page.waitForFunction(() => document.querySelector(".details h2")?.getBoundingClientRect().bottom < innerHeight);
+  await checkLoading();
 }
 
 try {

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/must"
 	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
@@ -87,11 +88,22 @@ func TestConsoleOfThreeGroups(t *testing.T) {
 	browse(t, replicas[1], "small",
 		fleet.Node("group-3/node-2").Kill,
 		func() { fleet.Node("group-1/node-1").Announce(simulator.InstanceName("<img src=x>", "\u202e", "app")) },
+		func() { damageAndRestart(t, replicas[2]) },
 		func() { replaceByFile(t, saved) },
 		func() { replicas[0].Kill(t) },
 		func() { replicas[2].Kill(t) },
 		func() { replicas[1].Kill(t) },
 		func() { replicas[1].Launch(t) })
+}
+
+// damageAndRestart cuts a replica's log short. The replica sets its files aside and exits, and joins again at its next start.
+func damageAndRestart(t *testing.T, r *process.Replica) {
+	t.Helper()
+	r.Kill(t)
+	must.Succeed(t, os.Truncate(filepath.Join(r.Member.DataDir, "raft.db"), 100))
+	r.Launch(t)
+	r.Wait(t, time.Minute)
+	r.Start(t)
 }
 
 // replaceByFile makes a folder unusable. Its replica may make it again in between, so that is tried until it holds.
@@ -156,7 +168,8 @@ func TestConsolePages(t *testing.T) {
 names:
   rules:
     - {match: "acme/pay/*", announce: [group-1, group-2], prefer: nearest}
-    - {match: "acme/internal/*", announce: [group-1], export: []}
+    - {match: "acme/pay/api", min_instances: 2}
+    - {match: "acme/internal/db", announce: [group-1], export: [], min_instances: 1}
     - {match: "platform/*/*", announce: ["*"]}`)
 	fleet := startFleet(t, r, simulator.FleetOptions{Groups: 4, NodesPerGroup: 2, Names: 2})
 	for _, id := range []string{"group-1/node-1", "group-2/node-2", "group-3/node-1"} {
@@ -190,8 +203,28 @@ func TestConsoleOfTwoHubs(t *testing.T) {
 		}
 	}
 	fleet := startFleet(t, r, simulator.FleetOptions{Groups: 5, NodesPerGroup: 1, Adjust: onlyHubsAreDialled})
+	failBackInTwoSteps(t, r)
 	browse(t, r, "hubs", func() { r.MustOperate(t, "node", "drain", "group-1/node-1") }, kill(fleet, "group-1"),
 		func() { r.MustOperate(t, "node", "forget", "group-1/node-1") })
+}
+
+// failBackInTwoSteps moves the routes to the second hub and back. One site follows late, as when the links of a
+// hub that returns come up one by one.
+func failBackInTwoSteps(t *testing.T, r *process.Replica) {
+	t.Helper()
+	linkFirstHubWith := func(neighbors string) []string {
+		file := filepath.Join(t.TempDir(), "fleet.yaml")
+		topology := `topology: {links: [{group: group-1, neighbors: [` + neighbors + `]}, {group: group-2, neighbors: ["*"]}]}`
+		must.Succeed(t, os.WriteFile(file, []byte(topology), 0o600))
+		return []string{"topology", "apply", "--force", file}
+	}
+	for _, command := range [][]string{
+		{"node", "drain", "group-1/node-1"}, linkFirstHubWith("group-3, group-4"),
+		{"node", "undrain", "group-1/node-1"}, linkFirstHubWith(`"*"`),
+	} {
+		r.MustOperate(t, "status", "--wait", "--strict=false")
+		r.MustOperate(t, command...)
+	}
 }
 
 // The replica only serves the page, since the browser has its own answers.

@@ -55,6 +55,7 @@ func TestConsoleOfAGeneratedCluster(t *testing.T) {
 	}
 	for i, step := range []func(){
 		func() { replicas[0].Signal(t, syscall.SIGSTOP) }, func() { replicas[2].Kill(t) }, func() { replicas[0].Signal(t, syscall.SIGCONT) },
+		func() { replicas[0].Kill(t); replicas[1].Kill(t) },
 	} {
 		begun := time.Now()
 		step()

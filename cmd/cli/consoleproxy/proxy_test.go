@@ -216,6 +216,17 @@ func TestNextReplicaTakesOver(t *testing.T) {
 	}
 }
 
+func TestErrorIsTheSameWhicheverReplicaIsAskedFirst(t *testing.T) {
+	first, second := startAdmin(t, "cp-1"), startAdmin(t, "cp-2")
+	first.Close()
+	second.Close()
+	_, forwards := fixed(first.endpoint(login), second.endpoint(login)).Check(t.Context())
+	_, backwards := fixed(second.endpoint(login), first.endpoint(login)).Check(t.Context())
+	if !errors.Is(forwards, ErrUnavailable) || fmt.Sprint(forwards) != fmt.Sprint(backwards) {
+		t.Errorf("the errors are\n%v\n%v", forwards, backwards)
+	}
+}
+
 func TestRenewedTokenIsUsed(t *testing.T) {
 	admin, tokens := startAdmin(t, "cp-1"), []string{"Bearer expired", login}
 	p := startProxy(t, NewReplicas(func() ([]dial.Endpoint, error) {

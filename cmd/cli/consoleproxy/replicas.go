@@ -87,6 +87,7 @@ func (r *Replicas) get(ctx context.Context, path, query string) (*bufferedRespon
 		r.failOver(asked, replicas[(i+1)%len(replicas)])
 	}
 	r.dropCredentials()
+	slices.Sort(failures) // Each request may begin at another replica, and the page's error must not change with that.
 	return nil, fmt.Errorf("%w: %s", cause, strings.Join(failures, "; "))
 }
 

@@ -10,6 +10,9 @@ const timeout = 15000;
 const patience = 4000; // ms until the bar says that the replica is silent; its own queries end after 3 s
 
 const problems = new Map();
+// clusterQuery is the key of a problem with the header's query about the cluster. The bar then shows no other problem:
+// the other queries fail for the same cause, and the last answer's problems may be over.
+const clusterQuery = Symbol();
 let proxied = false; // true behind "slim-cp console"
 
 /**
@@ -22,7 +25,8 @@ let proxied = false; // true behind "slim-cp console"
 export function report(key, text, help, health = "bad") {
   if (text) problems.set(key, [text, [help, health]]);
   else problems.delete(key);
-  replace(document.querySelector("#alert"), [...new Map(problems.values())].map(([line, [link, colour]]) =>
+  const shown = problems.has(clusterQuery) ? [problems.get(clusterQuery)] : problems.values();
+  replace(document.querySelector("#alert"), [...new Map(shown)].map(([line, [link, colour]]) =>
     html("p", { class: colour }, line, link && [" ", link.cloneNode(true)])));
 }
 
@@ -75,9 +79,9 @@ async function request(path, token, signal) {
  * @param {{inBackground?: boolean}} [options] a hidden tab asks nothing, or with inBackground seldom
  */
 export async function follow(name, query, signal, show, refusals = {}, { inBackground = false } = {}) {
-  const key = Symbol();
   // Only the header's queries tell of silence, since the others may wait in the replica's queue.
   const watched = inBackground && (name === "cluster" || name === "status") && name;
+  const key = watched === "cluster" ? clusterQuery : Symbol();
   let last, repeat, shownFrom = 0;
   signal.addEventListener("abort", () => report(key));
   if (name !== "cluster") {

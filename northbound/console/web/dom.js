@@ -24,16 +24,21 @@ export const svg = (tag, attributes = {}, ...children) => fill(document.createEl
 export const replace = (parent, ...children) => patch(parent, visible(children).map((c) => (c instanceof Node ? c : new Text(c))));
 
 export const address = (view, query = {}) => `#/${view}?${new URLSearchParams(query)}`.replace(/\?$/, "");
+export function currentAddress() {
+  const [view, search] = location.hash.replace(/^#\/?/, "").split("?");
+  return { view, query: Object.fromEntries(new URLSearchParams(search)) };
+}
 // remember changes arguments of the address, so that a reload or the way back shows the same. An empty one is dropped.
 export function remember(changes) {
-  const [view, search] = location.hash.replace(/^#\/?/, "").split("?");
-  const query = Object.entries({ ...Object.fromEntries(new URLSearchParams(search)), ...changes }).filter(([, value]) => value);
-  history.replaceState(history.state, "", address(view || "map", query));
+  const { view, query } = currentAddress();
+  history.replaceState(history.state, "", address(view || "map", Object.entries({ ...query, ...changes }).filter(([, value]) => value)));
 }
 export const link = (view, query, ...children) => html("a", { href: address(view, query) }, children);
 export const number = (value) => Number(value).toLocaleString("en");
 export const badge = (health, text) => html("span", { class: `badge ${health}` }, text);
 export const note = (text) => html("p", { class: "note" }, text);
+// loading returns the element for an answer that has yet to come.
+export const loading = () => html("div", {}, note("Loading…"));
 export const list = (lines, keys = []) => html("ul", { class: "lines" }, lines.map((line, i) => html("li", keys[i] ? { "data-key": keys[i] } : {}, line)));
 
 export const healths = ["good", "waiting", "absent", "bad"];

@@ -23,10 +23,12 @@ import { backupProblems, repairs } from "./upkeep.js";
 let heading = "", fleetColour = "", fleetWords = "";
 // replicaWords name the replicas that are not healthy.
 let replicaWords = "";
+let backupsFail = false;
 
 // The states come first, since a narrow tab shows only the start of its title. A good one stands only alone.
 function updateTitle() {
-  const states = doubt() ? [doubt()] : [(fleetColour !== "good" || !replicaWords) && fleetWords, replicaWords];
+  const faults = [replicaWords, backupsFail && "backups fail"].filter(Boolean);
+  const states = doubt() ? [doubt()] : [(fleetColour !== "good" || faults.length === 0) && fleetWords, ...faults];
   document.title = [...states, escaped(heading), "slim-cp"].filter(Boolean).join(" · ");
 }
 
@@ -72,7 +74,9 @@ function showCluster(status) {
   }
   report("replicas", leads && ill.length > 0 && `Not all replicas are healthy: ${replicaWords}.`, helpLink("#a-replica-is-down"), "waiting");
   report("repairs", repairs(findings, replicas).join(" "), helpLink("#a-replica-has-repaired-itself"), "waiting");
-  report("backups", leads && backupProblems(replicas).join(" "), helpLink("#backups-fail"), "waiting");
+  const backups = leads ? backupProblems(replicas) : [];
+  backupsFail = backups.length > 0;
+  report("backups", backups.join(" "), helpLink("#backups-fail"), "waiting");
   updateTitle();
 }
 

@@ -1,7 +1,7 @@
 // The view of the manual's page Troubleshooting: one section, or the list of all.
 
 import { follow } from "./api.js";
-import { html, link, list, replace } from "./dom.js";
+import { html, link, list, loading, replace } from "./dom.js";
 
 /** @import { Query } from "./parts.js" */
 /** @typedef {{tag?: string, text?: string, children?: Piece[], section?: string, file?: string}} Piece */
@@ -56,7 +56,7 @@ const contents = (sections) => [...new Set(sections.map(({ chapter }) => chapter
  * @param {AbortSignal} signal
  */
 export function help({ section = "" }, signal) {
-  const result = html("div");
+  const result = loading();
   /** @type {(title: string, ...content: unknown[]) => void} */
   const show = (title, ...content) => replace(result,
     html("article", { class: "card manual" }, html("h2", {}, title), content), html("p", {}, link("help", {}, "All sections")));

@@ -16,6 +16,11 @@ const figure = (heading, key, show = (row) => number(row[key])) => ({ heading, k
 const node = (heading, key) => column(heading, key, (row) => nodeLink(row[key]));
 /** @type {(heading: string) => Column} */
 const text = (heading) => ({ heading, key: "detail", style: "text", show: (row, mentions) => row.detail && prose(row.detail, mentions) });
+/**
+ * ruleGroups lists a rule's groups. A rule that only counts instances leaves its service under a wider rule.
+ * @type {(heading: string, key: string) => Column}
+ */
+const ruleGroups = (heading, key) => column(heading, key, (row) => (row.wider ? ["as ", ruleLink(row.wider)] : groupList(row[key])));
 
 const status = column("State", "state", (row) => [state(row), row.mark && tag(row.mark)]);
 const group = column("Group", "group", (row) => groupLink(row.group));
@@ -61,11 +66,13 @@ const all = [
     { ...column("Groups", "groups", (row) => [groupList({ groups: row.members ?? [], count: row.members?.length ?? 0 }),
       row.groups > row.members?.length && [" and ", link("groups", { segment: row.segment }, `${number(row.groups - row.members.length)} more`)]]), style: "text" },
   ] },
-  { name: "rules", noun: "rule", hint: "Search by rule or group", columns: [
-    column("Rule", "rule", (row) => link("names", { rule: row.rule }, html("code", {}, row.rule))), column("Mode", "mode", (row) => state({ state: row.mode })),
-    column("Who may announce", "announce", (row) => groupList(row.announce)), column("Exported to", "export", (row) => groupList(row.export)),
-    column("Prefer", "prefer"), figure("Names", "names", (row) => link("names", { rule: row.rule }, number(row.names))),
-    figure("Refused", "refused", (row) => (row.refused === "0" ? "0" : link("names", { rule: row.rule, q: "refused" }, badge("waiting", number(row.refused))))),
+  { name: "rules", noun: "rule", hint: "Search by rule or group", empty: "There are no rules: every group may announce every name.", columns: [
+    column("Rule", "rule", (row) => link("names", row.onlyCounts ? { q: `${row.rule}/` } : { rule: row.rule }, html("code", {}, row.rule))),
+    column("Mode", "mode", (row) => row.mode && state({ state: row.mode })),
+    ruleGroups("Who may announce", "announce"), ruleGroups("Exported to", "export"), column("Prefer", "prefer"),
+    figure("Min. instances", "min", (row) => row.min && [number(row.min), row.missing > 0 && [" ", badge("waiting", `${number(row.missing)} missing`)]]),
+    figure("Names", "names", (row) => row.names && link("names", { rule: row.rule }, number(row.names))),
+    figure("Refused", "refused", (row) => (row.refused > 0 ? link("names", { rule: row.rule, q: "refused" }, badge("waiting", number(row.refused))) : row.refused)),
   ] },
   { name: "events", noun: "event", hint: "Search by kind, subject or detail", columns: [
     time, column("Kind", "kind"), column("Subject", "subject", (row) => subjects[row.kind](row)), status, text("Detail"),

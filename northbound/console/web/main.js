@@ -1,6 +1,6 @@
 // The frame of the page. The address holds the view and its search, so every view can be linked.
 
-import { html, link } from "./dom.js";
+import { currentAddress, html, link } from "./dom.js";
 import { followHealth, setHeading } from "./health.js";
 import { help } from "./help.js";
 import * as lists from "./lists.js";
@@ -34,7 +34,7 @@ function scrollWhenLoaded(y, signal) {
 }
 
 function show() {
-  const [wanted, search] = location.hash.replace(/^#\/?/, "").split("?"), query = Object.fromEntries(new URLSearchParams(search));
+  const { view: wanted, query } = currentAddress();
   const page = Object.hasOwn(pages.views, wanted) && pages.views[wanted];
   const name = page ? `${wanted}s` : Object.hasOwn(views, wanted) ? wanted : "map";
   const heading = page ? page.title(query) : title(name);

@@ -1,7 +1,7 @@
 // The view of the map, with the fleet's status or the selected group beside it.
 
 import { follow } from "./api.js";
-import { badge, figures, html, link, list, note, number, remember, replace, state } from "./dom.js";
+import { badge, figures, html, link, list, loading, note, number, remember, replace, state } from "./dom.js";
 import { doubt, unlessDoubted } from "./doubt.js";
 import { causes, fleetBadge, isDegraded } from "./findings.js";
 import { partsOf } from "./hublayout.js";
@@ -138,7 +138,7 @@ function showStatus({ answer, mentions }, totals, status) {
 
 function describe(group, signal) {
   function rows(name, line, below) {
-    const element = html("div");
+    const element = loading();
     follow(name, { group }, signal, (answer) => replace(element,
       answer.rows.length > 0 ? list(answer.rows.map((row) => [html("div", { class: "row" }, html("span", {}, line(row)), state(row)), below?.(row)]),
         answer.rows.map((row) => row.node ?? row.b)) : note("None"),

@@ -1,11 +1,11 @@
 // The pages of one group, node, link or name: what is known of it, above tabs with its tables.
 
 import { follow } from "./api.js";
-import { badge, figures, html, link, list, note, number, remember, replace, state } from "./dom.js";
-import { doubt, unlessDoubted } from "./doubt.js";
-import { causes, findings, verdict } from "./findings.js";
-import { helpLink } from "./help.js";
+import { badge, figures, html, link, list, loading, number, remember, replace, state } from "./dom.js";
+import { followExplanation } from "./explanation.js";
+import { causes, findings } from "./findings.js";
 import { listings } from "./lists.js";
+import { missing } from "./missing.js";
 import { counted, groupChoices, groupLink, groupList, nodeLink, prose, ruleLink, share, tag } from "./parts.js";
 import { listing } from "./table.js";
 import { flowText } from "./traffic.js";
@@ -93,8 +93,8 @@ const pair = {
     })),
   ],
   more(subject, signal) {
-    const element = html("div");
-    follow("explain", subject, signal, (explanation) => replace(element, card(verdict(explanation))));
+    const element = card();
+    followExplanation(element, subject, signal);
     return element;
   },
 };
@@ -112,6 +112,7 @@ const name = {
     card(facts({
       "Served by": groupList(answer.groups), "Who may announce": rule ? groupList(rule.announce) : "every group",
       "Exported to": rule && groupList(rule.export), Prefer: rule?.nearest && "the nearest instances", Mode: rule && state({ state: rule.enforced ? "ENFORCED" : "REPORTED" }),
+      "Min. instances": answer.minInstances && number(answer.minInstances),
     })),
   ],
   more(subject, signal, { from = "" }) {
@@ -122,7 +123,8 @@ const name = {
       asking.abort();
       asking = new AbortController();
       remember({ from: group });
-      follow("explain", { ...subject, group }, AbortSignal.any([signal, asking.signal]), (explanation) => replace(result, verdict(explanation)));
+      if (group) followExplanation(result, { ...subject, group }, AbortSignal.any([signal, asking.signal]));
+      else replace(result);
     }
     /** @param {Event} event */
     function onsubmit(event) {
@@ -134,24 +136,6 @@ const name = {
       html("label", { for: "caller" }, "Who serves a group?"), input, html("button", { class: "primary" }, "Explain"), groupChoices(signal)), result);
   },
 };
-
-/**
- * missing says that something is not found, and links the nearest match.
- * @param {string} view
- * @param {Query} subject
- * @param {{kind: string, asked: string, nearest: string, lostWith?: string}} answer
- */
-function missing(view, subject, { kind, asked, nearest, lostWith }) {
-  if (lostWith || doubt()) {
-    return html("div", { class: "card empty" }, html("h2", {}, lostWith ? "Nobody serves this name" : `The ${kind} is not known`),
-      html("p", {}, lostWith ? ["It was lost with the node ", nodeLink(lostWith), ", which is down. ", helpLink("#a-service-is-lost")] : unlessDoubted("")));
-  }
-  const corrected = Object.fromEntries(Object.entries(subject).map(([key, value]) => [key, value === asked ? nearest : value]));
-  return html("div", { class: "card empty" },
-    html("h2", {}, `${kind[0].toUpperCase()}${kind.slice(1)} not found`),
-    nearest ? html("p", {}, "Did you mean ", link(view, corrected, nearest), "?") : html("p", {}, `This replica knows no ${kind} `, html("code", {}, asked), "."),
-    note(["If it was here before, ", link("events", { q: asked }, "the events"), " may say what became of it."]));
-}
 
 /**
  * tabbed shows one of several tables about a subject.
@@ -186,7 +170,7 @@ const page = (view, { keys, tabs, head, more }) => ({
   title: (query) => keys.map((key) => query[key] || "?").join(" – "),
   /** @type {(query: Query, signal: AbortSignal) => HTMLElement[]} */
   view(query, signal) {
-    const top = html("div"), rest = html("div"), subject = Object.fromEntries(keys.map((key) => [key, query[key] ?? ""]));
+    const top = loading(), rest = html("div"), subject = Object.fromEntries(keys.map((key) => [key, query[key] ?? ""]));
     /** @type {AbortController | undefined} */
     let found;
     follow(view, subject, signal, (answer) => {
@@ -201,7 +185,7 @@ const page = (view, { keys, tabs, head, more }) => ({
         found?.abort();
         found = undefined;
         rest.replaceChildren();
-        replace(top, missing(view, subject, JSON.parse(text)));
+        replace(top, card(missing(JSON.parse(text))));
       },
     });
     return [top, rest];

@@ -12,6 +12,9 @@ const uuid = /([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{4}([0-9a-f]{8})$/;
 /** @type {Record<string, string>} */
 const shortIds = { name: "$1…", link: "…$2" };
 
+/** @type {(a: {name: string}, b: {name: string}) => number} */
+export const byName = (a, b) => a.name.localeCompare(b.name, "en", { numeric: true });
+
 /** @param {string} id of a replica, which is its name and a random suffix */
 const replicaName = (id) => id.replace(/-[^-]*$/, "");
 

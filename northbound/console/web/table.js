@@ -1,7 +1,7 @@
 // Tables that the replica searches, counts, sorts and cuts into pages.
 
 import { askForToken, follow } from "./api.js";
-import { html, note, number, remember, replace, state } from "./dom.js";
+import { html, loading, note, number, remember, replace, state } from "./dom.js";
 import { unlessDoubted } from "./doubt.js";
 import { counted } from "./parts.js";
 
@@ -13,7 +13,7 @@ import { counted } from "./parts.js";
  * @property {(row: any, mentions: Mentions) => unknown} [show] the default is that cell
  * @property {string} [style] a class: "number" or "text"
  */
-/** @typedef {{name: string, noun: string, hint: string, columns: Column[]}} Listing */
+/** @typedef {{name: string, noun: string, hint: string, columns: Column[], empty?: string}} Listing empty is the text for no rows */
 /**
  * @typedef {object} Page
  * @property {object[]} rows
@@ -99,8 +99,8 @@ const chips = (states, chosen, change) => Object.entries({ ...(chosen && { [chos
  * @param {Query} query the address, with the search, order and page to begin with
  * @param {AbortSignal} signal
  */
-export function listing({ name, noun, hint, columns }, filter, query, signal) {
-  const result = html("div"), totals = html("div", { class: "totals" }), count = html("p", { class: "count" });
+export function listing({ name, noun, hint, columns, empty = `There are no ${noun}s.` }, filter, query, signal) {
+  const result = loading(), totals = html("div", { class: "totals" }), count = html("p", { class: "count" });
   /** @type {Query} */
   let settings = {};
   let asking = new AbortController(), timer = 0;
@@ -115,7 +115,7 @@ export function listing({ name, noun, hint, columns }, filter, query, signal) {
       more && html("p", { class: "notice" }, "There are too many to look at all of them. The counts and the order are those of a part."),
       html("div", { class: "sheet" }, rows.length > 0
         ? grid(columns, rows, answer.mentions, sorter(settings.sort, change))
-        : html("p", { class: "empty" }, all > 0 ? `No ${noun} matches.` : unlessDoubted(`There are no ${noun}s.`))),
+        : html("p", { class: "empty" }, all > 0 ? `No ${noun} matches.` : unlessDoubted(empty))),
       answer.pages > 1 && pager(answer, change),
       answer.note && note(answer.note));
   }

@@ -1,7 +1,7 @@
 // Figures of the cluster's view: the ages of the last snapshot and the last upload, and the certificate that expires first.
 
 import { badge, html } from "./dom.js";
-import { counted } from "./parts.js";
+import { byName, counted } from "./parts.js";
 
 /** @typedef {{reason: string, subject: {name: string}, cause: string, remedy: string, help: string}} Finding */
 /** @typedef {{url: string, ageMs?: string, problem: string}} Upload */
@@ -37,14 +37,21 @@ function unknownOr(replicas, text) {
   return silent.length > 0 ? [badge("waiting", "unknown"), remark(`no answer from ${silent.join(", ")}`)] : text;
 }
 
+/** @param {Replica[]} replicas */
+const namesOf = (replicas) => new Intl.ListFormat("en-GB").format(replicas.toSorted(byName).map(({ name }) => name));
+
+/** @param {Replica} replica */
+const saveProblem = ({ snapshots }) => (snapshots?.failing ? snapshots.problem || "see the log" : "");
+/** @param {Replica} replica */
+const uploadProblem = ({ snapshots }) => snapshots?.upload?.problem ?? "";
+
 /**
- * backupProblems says which replicas cannot save or upload their snapshots, and why.
+ * backupProblems says which replicas cannot save or upload their snapshots. It has one sentence for each reason.
  * @param {Replica[]} replicas
  */
-export const backupProblems = (replicas) => replicas.flatMap(({ name, snapshots }) => [
-  snapshots?.failing && `${name} cannot save its snapshots: ${snapshots.problem || "see its log"}.`,
-  snapshots?.upload?.problem && `${name} cannot upload its snapshots: ${snapshots.upload.problem}.`,
-]).filter(Boolean);
+export const backupProblems = (replicas) => Object.entries({ save: saveProblem, upload: uploadProblem }).flatMap(([verb, problemOf]) =>
+  [...Map.groupBy(replicas.filter(problemOf), problemOf)].map(([problem, failing]) =>
+    `${namesOf(failing)} cannot ${verb} ${failing.length > 1 ? "their" : "its"} snapshots: ${problem.replace(/\.$/, "")}.`));
 
 /**
  * repairs says which replicas have repaired themselves, and why. The replica's id in each cause becomes its name.
@@ -68,30 +75,30 @@ function youngest(ages) {
 }
 
 /**
- * lastSnapshot shows the newest scheduled snapshot of any replica, and names those whose schedule fails.
+ * lastSnapshot shows the newest scheduled snapshot of any replica, and names those whose schedule fails. The bar has their reasons.
  * @param {Replica[]} replicas
  */
 export function lastSnapshot(replicas) {
   if (!replicas.some(({ snapshots }) => snapshots)) return unknownOr(replicas, "not scheduled");
   const text = youngest(replicas.map(({ snapshots }) => snapshots?.ageMs));
-  const failing = replicas.filter(({ snapshots }) => snapshots?.failing);
+  const failing = replicas.filter(saveProblem);
   const shown = text === never ? unknownOr(replicas, text) : text;
   if (failing.length === 0) return shown;
-  return [shown === text ? badge("waiting", text) : shown, ...failing.map(({ name, snapshots }) => remark(`fails at ${name}: ${snapshots?.problem || "see its log"}`))];
+  return [shown === text ? badge("waiting", text) : shown, remark(`fails at ${namesOf(failing)}`)];
 }
 
 /**
- * lastUpload shows the newest upload of any replica, and why uploads fail.
+ * lastUpload shows the newest upload of any replica, and names those whose uploads fail.
  * @param {Replica[]} replicas
  */
 export function lastUpload(replicas) {
-  const uploads = replicas.flatMap(({ name, snapshots }) => (snapshots?.upload ? [{ ...snapshots.upload, name }] : []));
+  const uploads = replicas.flatMap(({ snapshots }) => snapshots?.upload ?? []);
   const [first] = uploads;
   if (!first) return unknownOr(replicas, "no bucket");
   const text = youngest(uploads.map(({ ageMs }) => ageMs));
-  const failing = uploads.filter(({ problem }) => problem);
+  const failing = replicas.filter(uploadProblem);
   if (failing.length === 0) return [text === never ? unknownOr(replicas, text) : text, remark(`to ${first.url}`)];
-  return [badge("waiting", text), ...failing.map(({ name, problem }) => remark(`fails at ${name}: ${problem}`))];
+  return [badge("waiting", text), remark(`fails at ${namesOf(failing)}`)];
 }
 
 /**

@@ -1,15 +1,12 @@
 // The views of the cluster and of explanations.
 
 import { follow } from "./api.js";
-import { address, badge, figures, html, link, list, note, number, replace } from "./dom.js";
-import { verdict } from "./findings.js";
+import { address, badge, figures, html, link, list, loading, note, number, replace } from "./dom.js";
+import { followExplanation } from "./explanation.js";
 import { helpLink } from "./help.js";
-import { groupChoices } from "./parts.js";
+import { byName, groupChoices } from "./parts.js";
 import { grid } from "./table.js";
 import { firstExpiry, lastSnapshot, lastUpload } from "./upkeep.js";
-
-/** @type {(a: {name: string}, b: {name: string}) => number} */
-const byName = (a, b) => a.name.localeCompare(b.name, "en", { numeric: true });
 
 // withNames makes a text call the replicas what the table calls them. Those that share a name keep their ids.
 const withNames = (text, replicas) => replicas
@@ -22,7 +19,7 @@ const helpByReason = {
 const helpFor = ({ reason }) => helpByReason[reason] ?? "#a-replica-lags";
 
 export function cluster(_, signal) {
-  const result = html("div");
+  const result = loading();
   const reported = (key) => (replica) => (replica.appliedIndex === "0" ? "–" : number(replica[key]));
   follow("cluster", {}, signal, (status) => replace(result,
     figures({
@@ -45,7 +42,8 @@ export function cluster(_, signal) {
 }
 
 export function explain(query, signal) {
-  const result = html("div"), groups = groupChoices(signal);
+  const isAsked = (query.a && query.b) || (query.name && query.group);
+  const result = isAsked ? html("section", { class: "card" }) : html("div"), groups = groupChoices(signal);
   const field = (key, label, attributes = { list: "groups" }) =>
     html("label", {}, label, html("input", { name: key, value: query[key] ?? "", required: "", autocapitalize: "off", ...attributes }));
   const form = (question, action, ...fields) => html("form", {
@@ -55,9 +53,7 @@ export function explain(query, signal) {
       location.hash = address("explain", [...new FormData(event.target)].map(([key, value]) => [key, value.trim()]));
     },
   }, html("h2", {}, question), html("div", { class: "bar" }, fields, html("button", {}, action)));
-  if ((query.a && query.b) || (query.name && query.group)) {
-    follow("explain", query, signal, (explanation) => replace(result, html("section", { class: "card" }, verdict(explanation))));
-  }
+  if (isAsked) followExplanation(result, query, signal);
   return [groups, html("div", { class: "pair" },
     form("Why are two groups linked, or not?", "Explain link", field("a", "Group"), field("b", "Other group")),
     form("Why does a message arrive, or not?", "Explain route", field("name", "Name", { placeholder: "org/namespace/app" }), field("group", "From group"),

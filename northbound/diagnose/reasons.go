@@ -14,6 +14,7 @@ const (
 	helpMessages  = "messages-do-not-arrive"
 	helpStall     = "messages-stall"
 	helpTenant    = "a-tenant-is-refused"
+	helpRules     = "a-rule-protects-nothing"
 	helpUnguarded = "a-link-is-not-guarded"
 	helpSite      = "a-site-is-down-or-cut-off"
 	helpHub       = "a-hub-is-down"
@@ -253,7 +254,7 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 		remedy:      "stop the application, or add its group to the rule's announce",
 	},
 	slimcppb.Reason_REASON_RULES_UNPROTECTED: {
-		helpSection: helpOthers,
+		helpSection: helpRules,
 		remedy:      `correct the fleet configuration, and run "slim-cp topology apply"`,
 	},
 	slimcppb.Reason_REASON_LIMIT_REACHED: {

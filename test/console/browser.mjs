@@ -225,11 +225,20 @@ async function checkRequiredServices() {
   await open("Rules");
 }
 
+async function checkHelpForRules() {
+  const help = page.locator("[data-key=REASON_RULES_UNPROTECTED] .note a");
+  assert.equal(await help.textContent(), "Help: a rule protects nothing");
+  await help.click();
+  await see(".manual h2", "A rule protects nothing");
+  await page.goBack();
+}
+
 async function pages() {
   await page.goto(origin);
   await see(".side", "name refused");
   await see(".figures", /\d warnings/);
   await inspect("refusals");
+  await checkHelpForRules();
   await page.locator(".side [href^='#/name']", { hasText: "acme/pay/api" }).first().click();
   await see(".figures", "Refused1Ruleacme/pay/*");
   await firstRow(/group-3\/node-1\s*refused/);

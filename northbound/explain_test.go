@@ -50,6 +50,13 @@ func (f *fleet) wantLink(tb testing.TB, works bool, want ...string) {
 
 const allowed = "the topology links groups a and b in segment default"
 
+func TestExplainAdvisesToCheckTheNameOfAnUnknownGroup(t *testing.T) {
+	answer, err := newFleet(t, mesh()).operator(t).ExplainLink(t.Context(), &slimcppb.ExplainLinkRequest{GroupA: "a", GroupB: "b"})
+	if text := answer.String(); err != nil || !strings.Contains(text, "group list") || strings.Contains(text, "group forget") {
+		t.Errorf("%s, %v", text, err)
+	}
+}
+
 // TestExplainLinkWithoutALink goes through all that can keep two groups from
 // having one.
 func TestExplainLinkWithoutALink(t *testing.T) {

@@ -135,7 +135,8 @@ func (t *tracer) traceGroup(group string) bool {
 	record, known := t.view.Group(group)
 	if !known {
 		hint := cmp.Or(EvictionHint(t.view, group), t.obstacles.caseHint(group), t.spellingHint(group))
-		t.addLossFinding(groupFinding(slimcppb.Reason_REASON_GROUP_DISCONNECTED, group, "group %s has no node%s", group, hint))
+		t.addLossFinding(groupFinding(slimcppb.Reason_REASON_GROUP_DISCONNECTED, group, "group %s has no node%s", group, hint).
+			withRemedy(`check the name with "slim-cp group list"; if it is right, run "slim-cp sidecar status" at the site`))
 		t.addFirstFewFindings(t.checkLimits(fsm.LimitGroups), "more limits that are reached")
 		return false
 	}

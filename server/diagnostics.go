@@ -21,7 +21,8 @@ func (s *Server) diagnostics() map[string][]byte {
 		"metrics.txt": s.writeMetrics,
 		"log.txt":     s.writeLog,
 		// The profiles of goroutines group equal stacks. A full dump would pause the process, and show
-		// function arguments. A goroutine has leaked if nothing can wake it any more.
+		// function arguments. A goroutine has leaked if nothing can wake it any more. The search for those
+		// is a garbage collection, for a part of which Apply may wait.
 		"goroutines.txt":        func(w io.Writer) error { return pprof.Lookup("goroutine").WriteTo(w, 1) },
 		"leaked-goroutines.txt": func(w io.Writer) error { return pprof.Lookup("goroutineleak").WriteTo(w, 1) },
 		"heap.pprof":            pprof.WriteHeapProfile,

@@ -53,13 +53,13 @@ func (r *cleanStopRecord) save() {
 		if isClean {
 			return durable.WriteFile(path, nil)
 		}
-		if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		return nil
+		return durable.SyncDir(r.dir)
 	})
 	if err != nil && r.writeFailure == "" {
-		r.logger.Error("cannot save whether the node was stopped cleanly: make dir writable", "error", err)
+		r.logger.Error("cannot save whether the node was stopped cleanly: check the disk and the permissions of dir", "error", err)
 	}
 	r.writeFailure = note.WriteFailure(path, err)
 }

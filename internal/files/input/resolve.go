@@ -182,7 +182,7 @@ func (r *resolution) copy(node *yaml.Node, aliased bool) *yaml.Node {
 	return &result
 }
 
-// mergeKeys returns the keys and values of a map, with each merge key replaced. The map's own keys win, and
+// mergeKeys returns the keys and values of a map, with its merge key replaced. The map's own keys win, and
 // then those of the earlier map in a list.
 func mergeKeys(content []*yaml.Node) (merged []*yaml.Node) {
 	var sources []*yaml.Node
@@ -193,7 +193,7 @@ func mergeKeys(content []*yaml.Node) (merged []*yaml.Node) {
 		if pair[1].Kind == yaml.SequenceNode {
 			named = pair[1].Content
 		}
-		if pair[0].ShortTag() == "!!merge" && !slices.ContainsFunc(named, isNoMap) {
+		if pair[0].ShortTag() == "!!merge" && sources == nil && !slices.ContainsFunc(named, isNoMap) {
 			sources = append(sources, named...)
 		} else {
 			merged, isPresent[pair[0].Value] = append(merged, pair...), true

@@ -65,7 +65,11 @@ func (f Format) decode(v Value, to reflect.Value) {
 		}
 	case kind == reflect.Slice:
 		to.Set(reflect.MakeSlice(to.Type(), 0, 0))
-		v.EachItem("a list", func(item Value) { to.Set(reflect.Append(to, f.decodeNew(item, to.Type().Elem()))) })
+		v.EachItem("a list", func(item Value) {
+			if of := to.Type().Elem(); !item.IsNull() || of.Kind() == reflect.Interface { // An item may be commented out behind its dash.
+				to.Set(reflect.Append(to, f.decodeNew(item, of)))
+			}
+		})
 	case kind == reflect.Interface && v.Node.Kind == yaml.MappingNode:
 		to.Set(f.decodeNew(v, reflect.TypeFor[map[string]any]()))
 	case kind == reflect.Interface && v.Node.Kind == yaml.SequenceNode:

@@ -14,6 +14,7 @@ import (
 type sample struct {
 	Text  string          `yaml:"text"`
 	List  input.CommaList `yaml:"list"`
+	Texts []string        `yaml:"texts"`
 	Flag  bool            `yaml:"flag"`
 	Inner *sample         `yaml:"inner"`
 	Any   map[string]any  `yaml:"any"`
@@ -49,17 +50,18 @@ func TestDecodeReads(t *testing.T) {
 func TestDecodeRefusesWithTheKeyAndWithoutTheValue(t *testing.T) {
 	repeated := "{" + strings.Repeat("text: a, ", 5000) + "}"
 	for file, want := range map[string]string{
-		"inner: s3cret":                "inner: a single value: accepted: a map",
-		"flag: s3cret":                 "flag: a single value: accepted: true or false, without quotes",
-		"list: [[a]]":                  "list[0]: a list: accepted: a single value",
-		"<<: [{flg: true}]":            "flg: unknown key; did you mean flag?",
-		"<<: s3cret":                   "<<: merged keys are not read: write them out",
-		"<<: {text: a, text: b}":       "text: the key is there twice, first on line 1",
-		"inner: &a {inner: *a}":        "inner.inner: alias *a stands inside its own anchor",
-		repeated:                       "text: the key is there twice, first on line 1",
-		"any: {a: [" + repeated + "]}": "any.a[0].text: the key is there twice, first on line 1",
-		"text: " + repeated:            "text: a map: accepted: a single value",
-		"? " + repeated:                "a key that is no word: accepted: words as keys",
+		"inner: s3cret":                  "inner: a single value: accepted: a map",
+		"flag: s3cret":                   "flag: a single value: accepted: true or false, without quotes",
+		"list: [[a]]":                    "list[0]: a list: accepted: a single value",
+		"<<: [{flg: true}]":              "flg: unknown key; did you mean flag?",
+		"{<<: {text: a}, <<: {text: b}}": "<<: merged keys are not read: write them out",
+		"<<: s3cret":                     "<<: merged keys are not read: write them out",
+		"<<: {text: a, text: b}":         "text: the key is there twice, first on line 1",
+		"inner: &a {inner: *a}":          "inner.inner: alias *a stands inside its own anchor",
+		repeated:                         "text: the key is there twice, first on line 1",
+		"any: {a: [" + repeated + "]}":   "any.a[0].text: the key is there twice, first on line 1",
+		"text: " + repeated:              "text: a map: accepted: a single value",
+		"? " + repeated:                  "a key that is no word: accepted: words as keys",
 	} {
 		failures, _ := input.Format{}.Decode(t.Context(), []byte(file), new(sample))
 		if len(failures) != 1 || failures[0].Error() != "line 1: "+want {
@@ -93,7 +95,7 @@ func TestDecodeGivesWhatTheLibraryGives(t *testing.T) {
 	for _, file := range []string{
 		"", "text:", "inner:", "inner: {}", "any: {}", "flag: yes", "flag: off", "text: 1e3", "text: 2027-01-01", "text: true",
 		"inner: {inner: {text: !!binary aGk=}}", "any: {a: [1, 2.5, ~, [], {b: no}], c: ~, d: '1'}",
-		"any: {a: &a {b: 1, c: 2}, d: {<<: *a, c: 3}}",
+		"texts:\n- a\n- # b\n- ''", "any: {a: &a {b: 1, c: 2}, d: {<<: *a, c: 3}}",
 	} {
 		var got, want sample
 		failures, _ := input.Format{}.Decode(t.Context(), []byte(file), &got)

@@ -57,8 +57,8 @@ type Conn struct {
 	// Read, and readAhead fires when that has lasted too long.
 	isNodeRead, isCallerAway bool
 	readAhead                *time.Timer
-	// lastReadBytes is the size of the last result of Read.
-	lastReadBytes int
+	// hadOnlyPings is true if the last result of Read had the size of one or two pings.
+	hadOnlyPings bool
 	// isDraining is true once the node has ended the link while messages waited.
 	isDraining bool
 	// err is what Read returns once nothing is left.

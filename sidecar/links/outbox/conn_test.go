@@ -139,8 +139,8 @@ func TestSlowLineDelaysNeitherPingsNorOtherSessions(t *testing.T) {
 	}
 }
 
-func TestLineThatBlocksAtAPingHoldsUpTheNodeBrieflyAfterAMessageAndOneStepOnAQuietLink(t *testing.T) {
-	for earlierPings, want := range []time.Duration{idleReadAheadDelay, stepTime} {
+func TestLineThatBlocksAtAPingHoldsUpTheNodeForABoundedTime(t *testing.T) {
+	for earlierPings, want := range []time.Duration{idleReadAheadDelay, quietReadAheadDelay} {
 		withLink(t, func(t *testing.T, l *link) {
 			ping := func() {
 				l.toSite.do(func(f *http2.Framer) error { return f.WritePing(false, [8]byte{}) })

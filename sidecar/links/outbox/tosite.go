@@ -12,10 +12,13 @@ import (
 // more to read, and else after idleReadAheadDelay, so that a stream of small messages fires no timer.
 const busyReadAheadDelay, idleReadAheadDelay = 2 * time.Millisecond, 100 * time.Millisecond
 
-// A link that has twice in a row carried no more than keepaliveBytes is quiet, and its write blocks only if
-// the site has stopped reading. Its quietReadAheadDelay outlasts the pause between two pings. A timer that
+// quietReadAheadDelay applies if two reads in a row have had only pings. The first write has then found room,
+// so the second hardly ever blocks. The delay outlasts the default 3 s between two pings: a timer that
 // fired after each ping would cost an idle hub a fifth more CPU time.
-const keepaliveBytes, quietReadAheadDelay = 2 * (frames.HeaderBytes + 8), stepTime
+const quietReadAheadDelay = 4 * time.Second
+
+// pingBytes is the size of a ping, and of the answer to one.
+const pingBytes = frames.HeaderBytes + 8
 
 // Read returns the next frames for the site. p must be longer than a frame's header.
 func (c *Conn) Read(p []byte) (int, error) {
@@ -39,8 +42,9 @@ func (c *Conn) Read(p []byte) (int, error) {
 		n += c.handOn(p[n:])
 	}
 	c.isCallerAway = true
-	isQuiet := max(n, c.lastReadBytes) <= keepaliveBytes
-	c.lastReadBytes = n
+	hasOnlyPings := n == pingBytes || n == 2*pingBytes
+	isQuiet := hasOnlyPings && c.hadOnlyPings
+	c.hadOnlyPings = hasOnlyPings
 	switch {
 	case c.hasBacklog:
 		c.startReadingAhead()

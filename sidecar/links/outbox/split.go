@@ -11,6 +11,7 @@ const maxControlBytes = 64 << 10
 
 var (
 	errPadding      = errors.New("a frame has padding")
+	errEarlyData    = errors.New("the connection begins with data instead of settings")
 	errControlBytes = errors.New("too many bytes without messages")
 	errSecondStream = errors.New("the link has a second stream")
 )
@@ -50,10 +51,12 @@ func (s *splitter) split(p []byte, handle func(unit) error) (err error) {
 		case piece.Part == frames.Preface:
 			s.collected = append(s.collected, piece.Bytes...)
 		case piece.Part == frames.Head && !piece.BeginsFrame:
-		case piece.Type == frames.Data && !s.inHeaderBlock:
-			err = handleData(piece, handle)
-		default:
+		case piece.Type != frames.Data || s.inHeaderBlock:
 			err = s.collect(piece, handle)
+		case len(s.collected) > 0: // That is the preface, which the data would overtake.
+			return errEarlyData
+		default:
+			err = handleData(piece, handle)
 		}
 	}
 	return err

@@ -50,21 +50,17 @@ func (f *fleet) wantLink(tb testing.TB, works bool, want ...string) {
 
 const allowed = "the topology links groups a and b in segment default"
 
-func TestExplainAdvisesToCheckTheNameOfAnUnknownGroup(t *testing.T) {
-	answer, err := newFleet(t, mesh()).operator(t).ExplainLink(t.Context(), &slimcppb.ExplainLinkRequest{GroupA: "a", GroupB: "b"})
-	if text := answer.String(); err != nil || !strings.Contains(text, "group list") || strings.Contains(text, "group forget") {
-		t.Errorf("%s, %v", text, err)
-	}
-}
+// hasNoNode ends the line about an unknown group, which has nothing that "group forget" could remove.
+const hasNoNode = ` has no node: check the name with "slim-cp group list"; if it is right, run "slim-cp sidecar status" at the site`
 
 // TestExplainLinkWithoutALink goes through all that can keep two groups from
 // having one.
 func TestExplainLinkWithoutALink(t *testing.T) {
 	f := newFleet(t, mesh())
 	unread := "no segment links groups a and b; wildcards match only groups that have a node"
-	f.wantLink(t, false, unread, "group a has no node", "group b has no node")
+	f.wantLink(t, false, unread, "group a"+hasNoNode, "group b"+hasNoNode)
 	f.register("a/1", inner())
-	f.wantLink(t, false, unread, "group b has no node")
+	f.wantLink(t, false, unread, "group b"+hasNoNode)
 	f.register("b/1", inner())
 	f.wantLink(t, false, allowed, "neither group a nor group b has a connected node with an external endpoint")
 	f.lose("b/1")
@@ -322,7 +318,7 @@ func TestExplainRouteOfOneself(t *testing.T) {
 	f.wantRoute(t, app, "a", true, announced, own)
 	f.lose("a/2")
 	f.wantRoute(t, app, "a", true, "node a/2 has not been connected since TIME: its stream ended", announced, own)
-	f.wantRoute(t, app, "nobody", false, "group nobody has no node", announced, "node a/2 has not been connected since TIME: its stream ended",
+	f.wantRoute(t, app, "nobody", false, "group nobody"+hasNoNode, announced, "node a/2 has not been connected since TIME: its stream ended",
 		"group nobody is isolated from group a: no segment holds both")
 }
 

@@ -26,6 +26,8 @@ func TestOwnKeysThatAreMisplacedOrMisspeltAreRefused(t *testing.T) {
 		"reconciler: {sessions: {hold: 1h}}":            "it belongs at sessions",
 		"limits: {sessions_per_grop: 3}":                "did you mean sessions_per_group?",
 		"tracing: {fromat: json}":                       "did you mean format?",
+		"enforce_node_connection: {test_dails: false}":  "did you mean test_dials?",
+		"proxy_protocol: true":                          "bound.proxy_protocol",
 		"database: {type: in_memory, audit: {file: a}}": "audit",
 	} {
 		if _, err := config.Parse("x.yaml", []byte(file)); err == nil || !strings.Contains(err.Error(), want) {
@@ -58,7 +60,7 @@ func TestOtherUnknownKeysAreAccepted(t *testing.T) {
 		"region: eu", "url: https://a.example", "mode: production", "name: mine", "format: 2", "owner: {team: a}",
 		"reconciler: {interval: 1s}", "limits: {comment: later}", "x-sessions: {hold: 1h}",
 		"snapshots: &reused {retain: 3}", "links: none", "x-old: {database: {type: raft}}", "old: {database: {}}\ndatabase: {type: in_memory}",
-		"reconciler: {database: {}}\ndatabase: {type: in_memory}",
+		"reconciler: {database: {}}\ndatabase: {type: in_memory}", "format: 2\ntracing: {log_level: info}",
 	} {
 		settings, err := config.Parse("x.yaml", []byte(file))
 		if err != nil {

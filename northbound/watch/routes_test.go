@@ -90,6 +90,7 @@ func TestEventsDescribeEachKindOfMove(t *testing.T) {
 			{"a b", "partly from a to b"}, {"a", "from b back to a"}, {"", ""}, {"b", "from a to b"},
 			{"a b", "partly from b back to a"}, {"b", "from a to b"}, {"a b", "partly from b back to a"}, {"a", "from b back to a"},
 			{"b", "from a to b"},
+			{"a c", "from b to a, c"}, {"d", "from a, c to d"}, {"a", "from d back to a"}, {"c", "from a to c"}, // A return forgets c.
 		} {
 			mu.Lock()
 			current = strings.Fields(step.hubs)

@@ -256,6 +256,23 @@ func TestPortStaysShutWithoutTheNodesListener(t *testing.T) {
 	expect(t, "the log says why the port is shut", !hub.Status().Listening && strings.Contains(hub.log.String(), "links.node"))
 }
 
+func TestPortThatWasTakenOpensAtTheNextRefresh(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hub, isTaken := newSite(t, "hub", t.TempDir()), true
+		hub.gate = inbound.New(inbound.Options{Logger: hub.options.Logger, Listen: func() (net.Listener, error) {
+			if isTaken {
+				return nil, os.ErrExist
+			}
+			return memoryPort{bufconn.Listen(1)}, nil
+		}})
+		hub.trust()
+		expect(t, "the port is shut while it is taken", !hub.Status().Listening)
+		isTaken = false
+		hub.Refresh()
+		expect(t, "the port opens before the files are due again", hub.Status().Listening)
+	})
+}
+
 func TestSettings(t *testing.T) {
 	for settings, want := range map[Settings]string{
 		{}:                                    "",

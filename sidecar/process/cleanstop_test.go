@@ -116,3 +116,21 @@ func TestCleanStopThatCannotBeForgottenIsReportedAndRetried(t *testing.T) {
 	must.Succeed(t, os.Remove(obstacle))
 	shortWait.UntilTrue(t, "the clean stop is forgotten", func() bool { return !isReported() && !fileExists(options.Dir, cleanStopFile) })
 }
+
+func TestForgettingACleanStopThatWasNeverSavedSucceeds(t *testing.T) {
+	record := cleanStopRecord{dir: t.TempDir(), logger: hclog.NewNullLogger()}
+	record.set(false)
+	if failure := record.retrySave(); failure != "" {
+		t.Errorf("the failure is %q", failure)
+	}
+}
+
+func TestCleanStopThatCannotBeSavedIsLoggedOnce(t *testing.T) {
+	var log strings.Builder
+	record := cleanStopRecord{dir: t.TempDir(), logger: hclog.New(&hclog.LoggerOptions{Output: &log})}
+	must.Succeed(t, os.MkdirAll(filepath.Join(record.dir, cleanStopFile, "obstacle"), 0o700))
+	record.set(false)
+	if failure := record.retrySave(); failure == "" || strings.Count(log.String(), "[ERROR]") != 1 {
+		t.Errorf("the failure is %q, and the log has %q", failure, log.String())
+	}
+}

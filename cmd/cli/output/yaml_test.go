@@ -74,6 +74,17 @@ func TestAnyTextIsReadBackFromYAML(t *testing.T) {
 	})
 }
 
+func TestLinesThatBeginWithWhiteSpaceAreReadBackFromYAML(t *testing.T) {
+	for _, text := range []string{" a\nb", "\ta\nb", "\na", "\n"} {
+		for _, encoded := range inBothLayouts(t, text) {
+			var got struct{ Rows []any }
+			if err := yaml.Unmarshal([]byte(encoded), &got); err != nil || !reflect.DeepEqual(got.Rows, []any{text}) {
+				t.Errorf("%q is read as %q, %v", encoded, got, err)
+			}
+		}
+	}
+}
+
 func TestASingleObjectKeepsTheLinesOfAText(t *testing.T) {
 	var got bytes.Buffer
 	must.Succeed(t, Encode(&got, YAML, map[string]any{"file": "a:\n  b\n", "none": []string(nil)}))

@@ -18,6 +18,7 @@ type sample struct {
 	Flag  bool            `yaml:"flag"`
 	Inner *sample         `yaml:"inner"`
 	Any   map[string]any  `yaml:"any"`
+	Path  string          `yaml:"-"`
 }
 
 func TestDecodeReads(t *testing.T) {
@@ -61,6 +62,8 @@ func TestDecodeRefusesWithTheKeyAndWithoutTheValue(t *testing.T) {
 		repeated:                         "text: the key is there twice, first on line 1",
 		"any: {a: [" + repeated + "]}":   "any.a[0].text: the key is there twice, first on line 1",
 		"text: " + repeated:              "text: a map: accepted: a single value",
+		"any: {~: a}":                    "any: a key that is no word: accepted: words as keys",
+		"'-': a":                         "-: unknown key: correct or remove it",
 		"? " + repeated:                  "a key that is no word: accepted: words as keys",
 	} {
 		failures, _ := input.Format{}.Decode(t.Context(), []byte(file), new(sample))
@@ -102,5 +105,18 @@ func TestDecodeGivesWhatTheLibraryGives(t *testing.T) {
 		if err := yaml.Unmarshal([]byte(file), &want); err != nil || failures != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %+v, %v; want %+v, %v", file, got, failures, want, err)
 		}
+	}
+}
+
+func TestAnEntryShowsItsReferenceInsteadOfTheSecret(t *testing.T) {
+	t.Setenv("A", "s3cret")
+	document := input.Document{Kind: input.Settings}
+	root := document.Parse([]byte("text: ${env:A}"), input.Resolver{Syntax: input.WhereNamed, Sources: input.SystemSources(t.Context())})
+	entries, problems := root.Entries()
+	if len(entries) != 1 {
+		t.Fatalf("%v, %v", entries, problems)
+	}
+	if v := entries[0].Value; v.Node.Value != "s3cret" || !v.HasReference() || v.QuotedSource() != `"${env:A}"` {
+		t.Errorf("%q is shown as %s, and has a reference: %t", v.Node.Value, v.QuotedSource(), v.HasReference())
 	}
 }

@@ -14,3 +14,10 @@ func TestAnUnknownHostOfABucketIsMisaddressed(t *testing.T) {
 		}
 	}
 }
+
+func TestALookupThatTimesOutIsNotMisaddressed(t *testing.T) {
+	s := &Storage{endpoint: &url.URL{Host: "storage.test:9000"}}
+	if err := s.explain(t.Context(), &net.DNSError{Name: "backups.storage.test", IsTimeout: true}); MayBeMisaddressed(err) {
+		t.Errorf("%v counts as misaddressed", err)
+	}
+}

@@ -67,3 +67,18 @@ func TestAListOfVersionsThatCannotBeCompleteIsAnError(t *testing.T) {
 		wantError(t, err, "versions need its own tool")
 	}
 }
+
+func TestALaterPageOfVersionsWithoutMarkersIsAnError(t *testing.T) {
+	stub, storage := started(t)
+	stub.Override(func(w http.ResponseWriter, r *http.Request) {
+		marker := "<NextKeyMarker>a</NextKeyMarker>"
+		if r.URL.Query().Get("key-marker") == "a" {
+			marker = ""
+		}
+		fmt.Fprintf(w, "<ListVersionsResult><IsTruncated>true</IsTruncated>%s</ListVersionsResult>", marker)
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	_, err := storage.List(ctx, "s3://backups", true)
+	wantError(t, err, "versions need its own tool")
+}

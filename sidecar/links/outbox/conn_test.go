@@ -163,6 +163,24 @@ func TestLineThatBlocksAtAPingHoldsUpTheNodeForABoundedTime(t *testing.T) {
 	}
 }
 
+func TestPingAndAnswerInOneReadCountAsQuiet(t *testing.T) {
+	const pingType = 6
+	withLink(t, func(t *testing.T, l *link) {
+		ping := append(frames.Header{Length: 8, Type: pingType}.AppendTo(nil), make([]byte, 8)...)
+		answer := append(frames.Header{Length: 8, Type: pingType, Flags: 1}.AppendTo(nil), make([]byte, 8)...)
+		l.send(chat, 100)
+		synctest.Sleep(time.Second)
+		must.Value(l.socket.Write(ping))
+		synctest.Wait()
+		l.with(func() { l.lineRate = 1 })
+		must.Value(l.socket.Write(append(ping, answer...)))
+		synctest.Wait()
+		if waited := l.send(bulk, 3*MB); waited != quietReadAheadDelay {
+			t.Errorf("the node waits %v, want %v", waited, quietReadAheadDelay)
+		}
+	})
+}
+
 func TestSessionsShareALineByBytes(t *testing.T) {
 	withLink(t, func(t *testing.T, l *link) {
 		l.with(func() { l.lineRate = 100 * kB })

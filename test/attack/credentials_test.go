@@ -126,7 +126,9 @@ func (h *hardened) roles(t *testing.T) {
 		t.Cleanup(func() { _ = conn.Close() })
 		for _, method := range adminCalls(t) {
 			service := slimcppb.ClusterService_ServiceDesc.ServiceName
-			for _, file := range []protoreflect.FileDescriptor{slimcppb.File_proto_slimcp_v1_monitor_proto, slimcppb.File_proto_slimcp_v1_site_proto} {
+			for _, file := range []protoreflect.FileDescriptor{
+				slimcppb.File_proto_slimcp_v1_monitor_proto, slimcppb.File_proto_slimcp_v1_site_proto, slimcppb.File_proto_slimcp_v1_change_proto,
+			} {
 				if other := file.Services().Get(0); other.Methods().ByName(protoreflect.Name(method)) != nil {
 					service = string(other.FullName())
 				}

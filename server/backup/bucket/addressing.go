@@ -36,7 +36,8 @@ func addressingOfProfile(ctx context.Context, profile, endpoint string) string {
 //	s3 =
 //	  addressing_style = virtual
 func addressingStyleIn(profiles, profile string) (style string) {
-	var section, parent string // parent is the last key of the section itself
+	var isInProfile bool
+	var parent string // the last key of the section itself
 	var parentIndent int
 	for line := range strings.Lines(profiles) {
 		indent := len(line) - len(strings.TrimLeft(line, " \t"))
@@ -48,11 +49,12 @@ func addressingStyleIn(profiles, profile string) (style string) {
 		key = strings.ToLower(strings.TrimSpace(key))
 		switch {
 		case strings.HasPrefix(line, "["):
-			section, parent = strings.Join(strings.Fields(strings.Trim(line, "[]")), " "), ""
+			section := strings.Join(strings.Fields(strings.Trim(line, "[]")), " ")
+			isInProfile, parent = section == "profile "+profile || section == "default" && profile == section, ""
 		case !isSetting:
 		case parent == "" || indent <= parentIndent:
 			parent, parentIndent = key, indent
-		case parent == "s3" && key == "addressing_style" && (section == "profile "+profile || section == "default" && profile == section):
+		case isInProfile && parent == "s3" && key == "addressing_style":
 			style = strings.TrimSpace(value)
 		}
 	}

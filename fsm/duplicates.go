@@ -10,36 +10,29 @@ import (
 
 // A node's second session usually comes from a reconnect or a reboot, while its first session is half
 // open. But it may belong to a second process, as when a backup of a machine is restored beside the
-// original. The leader probes both sessions, and records the result with MarkSessions (protocol S7). If
-// the probes decide nothing, and before duplicateSchema, only the length of the overlap counts
-// (protocol S4).
+// original. The leader probes both sessions, and records the result with MarkSessions (protocol S7). Only
+// if the sessions may be two streams of one process, which would both answer, does the length of their
+// overlap count (protocol S4).
 
-// duplicateAfter is how long two different sessions of a node must overlap to count as two processes. A
-// stream that has broken silently is detected sooner, so a node that reconnects does not look like two.
-const duplicateAfter = 60 * time.Second
+// longOverlap is how long two sessions of a node must overlap to be reported. A stream that has broken
+// silently is detected sooner, so a node that reconnects does not look like two.
+const longOverlap = 60 * time.Second
 
-// Duplicate returns two sessions that look like two processes with the same node id: they have
-// overlapped for over 60 s, and their connection details or source hosts differ. now is a time on the
-// state's clock. Neither session is ended, since the control plane cannot know which is the right one
-// (protocol S4).
-func (n *Node) Duplicate(now time.Time) (older, newer Session, ok bool) {
-	return n.findOverlap(now, func(older, newer Session) bool { return !older.mayBeSameProcess(newer) })
-}
-
-// Overlap returns two sessions of the node that have overlapped for over 60 s. Unlike Duplicate, it
-// also returns sessions with equal connection details and source hosts. Behind a load balancer, the
-// sessions of a machine and of its clone look like two streams of one process.
-func (n *Node) Overlap(now time.Time) (older, newer Session, ok bool) {
-	return n.findOverlap(now, func(Session, Session) bool { return true })
-}
-
-func (n *Node) findOverlap(now time.Time, counts func(older, newer Session) bool) (older, newer Session, ok bool) {
-	for i, newer := range n.Sessions {
-		for _, older := range n.Sessions[:i] {
-			began := laterTime(newer.RegisteredAt, older.RegisteredAt)
-			if now.Sub(began) > duplicateAfter && !older.HalfOpen && !newer.HalfOpen && counts(older, newer) {
-				return older, newer, true
-			}
+// Overlap returns the node's command session and an older one, if they have overlapped for over 60 s and
+// may be streams of one process. Behind a load balancer, the sessions of a machine and of its clone look
+// like that. now is a time on the state's clock.
+//
+// Sessions that exclude each other are left to the leader's probes. Their overlap proves nothing, since it
+// also grows while no leader can end the session of a dead stream.
+func (n *Node) Overlap(now time.Time) (older, command Session, ok bool) {
+	command, ok = n.CommandSession()
+	if !ok || command.HalfOpen {
+		return Session{}, Session{}, false
+	}
+	for _, older := range n.Sessions[:len(n.Sessions)-1] {
+		began := laterTime(command.RegisteredAt, older.RegisteredAt)
+		if now.Sub(began) > longOverlap && !older.HalfOpen && !older.Excludes(command) {
+			return older, command, true
 		}
 	}
 	return Session{}, Session{}, false

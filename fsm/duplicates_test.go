@@ -20,16 +20,16 @@ func passCommand(id string, from SessionName) *slimcppb.Command {
 	return &slimcppb.Command{Schema: duplicateSchema, Term: testTerm, Payload: &slimcppb.Command_PassCommands{PassCommands: pass}}
 }
 
-func TestTwoProcessesWithOneID(t *testing.T) {
+func TestOverlapCountsOnlyForSessionsThatProbesCannotTellApart(t *testing.T) {
 	for name, c := range map[string]struct {
 		endpoint, address string
 		after             time.Duration
 		want              bool
 	}{
-		"two streams of one process":           {"n1.test:1", "10.0.0.1:5001", time.Hour, false},
-		"another host":                         {"n1.test:1", "10.0.0.2:5000", 61 * time.Second, true},
-		"another endpoint behind one balancer": {"other.test:1", "10.0.0.1:5001", 61 * time.Second, true},
-		"a restart elsewhere, not yet noticed": {"n1.test:1", "10.0.0.2:5000", 60 * time.Second, false},
+		"two streams from one host":            {"n1.test:1", "10.0.0.1:5001", 61 * time.Second, true},
+		"a reconnect, not yet noticed":         {"n1.test:1", "10.0.0.1:5001", 60 * time.Second, false},
+		"another host":                         {"n1.test:1", "10.0.0.2:5000", time.Hour, false},
+		"another endpoint behind one balancer": {"other.test:1", "10.0.0.1:5001", time.Hour, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := meshed(t)
@@ -40,16 +40,34 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 			second := registerCommand(h.sessionName(), "a", "n1", c.endpoint)
 			second.GetRegisterNode().PeerAddress = c.address
 			h.must(second)
-			older, newer, double := h.node("a/n1").Duplicate(h.clock.Add(c.after))
+			older, newer, double := h.node("a/n1").Overlap(h.clock.Add(c.after))
 			equal(t, "double", double, c.want)
 			if double {
 				equal(t, "older", older.PeerAddress, "10.0.0.1:5000")
 				equal(t, "newer", newer.PeerAddress, c.address)
 			}
 			h.lose(sessionNameFromProto(first.GetRegisterNode().GetSession()))
-			_, _, double = h.node("a/n1").Duplicate(h.clock.Add(time.Hour))
+			_, _, double = h.node("a/n1").Overlap(h.clock.Add(time.Hour))
 			equal(t, "double after one is gone", double, false)
+			h.lose(sessionNameFromProto(second.GetRegisterNode().GetSession()))
+			_, _, double = h.node("a/n1").Overlap(h.clock.Add(time.Hour))
+			equal(t, "double without a session", double, false)
 		})
+	}
+}
+
+func TestOverlapWithAHalfOpenSessionDoesNotCount(t *testing.T) {
+	for halfOpen := range 2 {
+		h := newHistoryOf(t, duplicateSchema)
+		sessions := []SessionName{h.sessionName(), h.sessionName()}
+		for _, session := range sessions {
+			h.must(registerCommand(session, "a", "n", "n.test:1"))
+		}
+		_, _, overlaps := h.node("a/n").Overlap(h.clock.Add(time.Hour))
+		equal(t, "before the mark", overlaps, true)
+		h.must(markSessionsCommand("a/n", false, sessions[halfOpen]))
+		_, _, overlaps = h.node("a/n").Overlap(h.clock.Add(time.Hour))
+		equal(t, "with the mark", overlaps, false)
 	}
 }
 
@@ -61,8 +79,6 @@ func TestNodeSharesItsIDWhileTwoMarkedSessionsLast(t *testing.T) {
 	equal(t, "with the mark", h.node("a/n").SharesID(), true)
 	h.must(markSessionsCommand("a/n", false, copied))
 	equal(t, "with a copy that does not answer", h.node("a/n").SharesID(), false)
-	_, _, overlaps := h.node("a/n").Overlap(h.clock.Add(time.Hour))
-	equal(t, "overlap with a half-open session", overlaps, false)
 	h.must(markSessionsCommand("a/n", true, original, copied))
 	h.lose(copied)
 	h.refuse(markSessionsCommand("a/n", true, original, copied), ErrStale)

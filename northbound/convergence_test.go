@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -115,13 +114,12 @@ func TestConvergenceWarnsOfDoubles(t *testing.T) {
 		t.Errorf("right after a restart: %q", warnings)
 	}
 	healthy := f.metrics(t)
-	f.clock = f.clock.Add(2 * time.Minute)
+	f.findCopy("a/1")
 	f.register("a/2")
 	scrape.WantRise(t, `slimcp_state_delivery_risks{reason="duplicate_node_id"}`, healthy, f.metrics(t))
 	got := f.convergence()
 	wantLines(t, got.GetWarnings(),
-		"two processes with one id: a/1, from 192.0.2.1:1 and 192.0.2.1:2; "+
-			"it has been connected from 192.0.2.1:1 since TIME (2m3s ago) and from 192.0.2.1:2 since TIME (2m2s ago); the later one gets the commands")
+		"two processes with one id: a/1, from 192.0.2.1:1 and 192.0.2.1:2; the one from 192.0.2.1:2 gets the commands")
 	if !got.GetConverged() {
 		t.Errorf("not converged for it: %q", got.GetLines())
 	}

@@ -3,7 +3,6 @@ package northbound
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc/metadata"
 
@@ -34,7 +33,7 @@ func TestNodeRowsMarkDrainedNodesAndDuplicates(t *testing.T) {
 	f := newFleet(t, mesh())
 	f.register("a/1", gateway("a:1"))
 	f.register("a/1", gateway("other:1"))
-	f.clock = f.clock.Add(2 * time.Minute)
+	f.findCopy("a/1")
 	f.register("b/1")
 	f.drain("b/1")
 	all := f.nodeRows(t)

@@ -156,11 +156,11 @@ var nodeSituations = []Situation{{
 }, {
 	Reason: slimcppb.Reason_REASON_DUPLICATE_NODE_ID, Subject: "a/2", Impact: diagnose.Loss, Colours: "a!",
 	Node: "a/2", Explain: toApp, Verdict: works,
-	change: func(f *fleet) { f.register("a/2"); f.register("a/2", inner()); f.pass(2 * time.Minute) },
+	change: func(f *fleet) { f.register("a/2"); f.register("a/2", inner()); f.findCopy("a/2") },
 }, {
 	Name: "of a caller", Reason: slimcppb.Reason_REASON_DUPLICATE_NODE_ID, Subject: "b/2", Impact: diagnose.Loss, Colours: "b!",
 	Explain: toApp, Verdict: isUnverified,
-	change: func(f *fleet) { f.register("b/2"); f.register("b/2", inner()); f.pass(2 * time.Minute) },
+	change: func(f *fleet) { f.register("b/2"); f.register("b/2", inner()); f.findCopy("b/2") },
 }, {
 	Name: "a clone with a sidecar", Reason: slimcppb.Reason_REASON_DUPLICATE_NODE_ID, Subject: "a/2", Impact: diagnose.Unknown, Colours: "a?",
 	Node: "a/2", Explain: "route org/ns/gone b", Verdict: fails,

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
@@ -117,7 +116,7 @@ func TestWarningsAboutDuplicateIDs(t *testing.T) {
 	f := newFleet(t, mesh())
 	f.register("a/1", gateway("a:1"))
 	f.register("a/1", gateway("other:1"))
-	f.clock = f.clock.Add(2 * time.Minute)
+	f.findCopy("a/1")
 	f.register("b/1")
 	if log := f.loggedWarnings(); !strings.Contains(log, "two processes with one id: a/1") {
 		t.Errorf("logged: %s", log)

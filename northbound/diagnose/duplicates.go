@@ -2,7 +2,6 @@ package diagnose
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -12,34 +11,25 @@ import (
 // duplicateRemedy is the remedy for findings that a duplicate node id may have caused.
 const duplicateRemedy = "first stop one of the two processes with the id %s"
 
-// checkDuplicateID finds a node whose id seems to be used by two processes (protocol S4). Only one
+// checkDuplicateID finds a node whose id seems to be used by two processes (protocol S4, S7). Only one
 // process gets the commands, so the applications of the other get no routes.
 func (c *checker) checkDuplicateID(node *fsm.Node) *Finding {
 	if node.SharesID() {
 		return sharedIDFinding(node)
 	}
-	older, newer, certain := node.Duplicate(c.view.Clock())
-	overlap := certain
-	if !certain {
-		older, newer, overlap = node.Overlap(c.view.Clock())
-	}
+	older, newer, overlap := node.Overlap(c.view.Clock())
 	if !overlap {
 		return nil
 	}
-	f := nodeFinding(slimcppb.Reason_REASON_DUPLICATE_NODE_ID, node, "two processes with one id: %s", node.ID).
+	f := nodeFinding(slimcppb.Reason_REASON_DUPLICATE_NODE_ID, node, "node %s has two streams from one address", node.ID).
 		withDetail("it has been connected from %s since %s and from %s since %s; the later one gets the commands",
 			older.PeerAddress, c.formatTime(older.RegisteredAt), newer.PeerAddress, c.formatTime(newer.RegisteredAt))
-	switch {
-	case certain:
-		f.Cause += fmt.Sprintf(", from %s and %s", older.PeerAddress, newer.PeerAddress)
-	case older.HasSidecar || newer.HasSidecar: // at least one stream is a sidecar's, and a sidecar has only one stream at a time
-		f.Cause = fmt.Sprintf("node %s has two sidecars connected, so probably two processes have its id", node.ID)
-		f.withImpact(Unknown).withDetail("a proxy that keeps a dead stream open looks the same")
-	default:
-		f.Cause = fmt.Sprintf("node %s has two streams from one address, so its machine may have a clone", node.ID)
-		f.withImpact(None).withRemedy("give a clone another node_id, and each node only one entry in controller.clients")
+	if older.HasSidecar || newer.HasSidecar {
+		f.Cause += ", and only one is its sidecar's, so probably two processes have its id"
+		return f.withImpact(Unknown).withDetail("a proxy that keeps a dead stream open looks the same")
 	}
-	return f
+	f.Cause += ", so its machine may have a clone"
+	return f.withImpact(None).withRemedy("give a clone another node_id, and each node only one entry in controller.clients")
 }
 
 // sharedIDFinding returns the finding for a node id that two processes are known to use: the leader has

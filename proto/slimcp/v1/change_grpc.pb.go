@@ -29,12 +29,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// A replica that lacks the check lacks this service too, so it cannot take a dry run for a change.
+// ChangeService checks a change for harmful effects before it makes the change. A replica of a version without
+// that check refuses these calls, so it never makes a change that the caller meant as a dry run.
 type ChangeServiceClient interface {
 	// Change makes a call that changes the topology, the rules or the secrets, and returns its effects.
 	// Without force it refuses a change that does harm beyond the groups that it names. It needs the role of that call.
 	Change(ctx context.Context, in *ChangeRequest, opts ...grpc.CallOption) (*ChangeResponse, error)
-	// Restore is RestoreSnapshot of a replica that is sure to check it.
+	// Restore restores a snapshot as RestoreSnapshot does. Use it to be sure that the replica checks the restore.
 	Restore(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreSnapshotRequest, RestoreSnapshotResponse], error)
 }
 
@@ -73,12 +74,13 @@ type ChangeService_RestoreClient = grpc.ClientStreamingClient[RestoreSnapshotReq
 // All implementations must embed UnimplementedChangeServiceServer
 // for forward compatibility.
 //
-// A replica that lacks the check lacks this service too, so it cannot take a dry run for a change.
+// ChangeService checks a change for harmful effects before it makes the change. A replica of a version without
+// that check refuses these calls, so it never makes a change that the caller meant as a dry run.
 type ChangeServiceServer interface {
 	// Change makes a call that changes the topology, the rules or the secrets, and returns its effects.
 	// Without force it refuses a change that does harm beyond the groups that it names. It needs the role of that call.
 	Change(context.Context, *ChangeRequest) (*ChangeResponse, error)
-	// Restore is RestoreSnapshot of a replica that is sure to check it.
+	// Restore restores a snapshot as RestoreSnapshot does. Use it to be sure that the replica checks the restore.
 	Restore(grpc.ClientStreamingServer[RestoreSnapshotRequest, RestoreSnapshotResponse]) error
 	mustEmbedUnimplementedChangeServiceServer()
 }

@@ -105,8 +105,8 @@ func settingsPath(command *cobra.Command) (path string, named bool) {
 }
 
 // readSettings reads slimctl's configuration file as a YAML mapping node, which preserves comments and
-// references. A missing file gives an empty mapping, except that "config list" fails if a flag or an
-// environment variable named the file.
+// references, and has its aliases written out. A missing file gives an empty mapping, except that
+// "config list" fails if a flag or an environment variable named the file.
 func readSettings(command *cobra.Command) (path string, document *yaml.Node, err error) {
 	path, named := settingsPath(command)
 	document, err = readYAML(command.Context(), path)
@@ -191,13 +191,9 @@ func setTLSKey(document *yaml.Node, key string, value any, replaced ...string) e
 }
 
 // redact replaces the secrets in a YAML tree: passwords, client secrets, tokens, the values of headers,
-// and inline private keys. parent is the mapping key whose value is node.
+// and inline private keys. It removes the comments, which may have earlier ones. parent is the mapping key whose value is node.
 func redact(node *yaml.Node, parent string) {
 	node.HeadComment, node.LineComment, node.FootComment = "", "", ""
-	if node.Kind == yaml.AliasNode {
-		*node = yaml.Node{Kind: yaml.ScalarNode, Value: redacted} // An alias may refer to a secret. Its value is shown, or redacted, at the YAML anchor.
-		return
-	}
 	if node.Kind != yaml.MappingNode {
 		for _, item := range node.Content {
 			redact(item, parent)
@@ -208,7 +204,8 @@ func redact(node *yaml.Node, parent string) {
 	pem := inline >= 0 && node.Content[inline].Value == "pem"
 	for i := 0; i+1 < len(node.Content); i += 2 {
 		key, value := node.Content[i], node.Content[i+1]
-		key.HeadComment, key.LineComment, key.FootComment = "", "", ""
+		redact(key, "")
+		redact(value, key.Value)
 		switch key.Value {
 		case "password", "client_secret", "refresh_token", "headers":
 			redactValue(value)
@@ -219,21 +216,17 @@ func redact(node *yaml.Node, parent string) {
 		case "key":
 			if pem {
 				redactValue(value)
-			} else {
-				redact(value, key.Value)
 			}
 		case "data":
 			if parent == "key" {
 				redactValue(value)
 			}
-		default:
-			redact(value, key.Value)
 		}
 	}
 }
 
 // redactValue replaces a secret, or each value of a map of secrets. An empty or null value stays, to
-// show that it is not set.
+// show that it is not set. The scalar is overwritten in place, which hides it at its anchor too.
 func redactValue(value *yaml.Node) {
 	switch {
 	case value.Kind == yaml.MappingNode:
@@ -251,7 +244,7 @@ func readYAML(ctx context.Context, path string) (*yaml.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	document, err := input.ParseYAML(text, input.Settings)
+	document, err := input.Resolver{MergesKeys: true}.Expand(text, input.Settings)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/cli/client"
 	"github.com/slim-cp/slim-cp/cmd/cli/exit"
 	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/test/rig/clitest"
 )
 
 // runConfig runs "slimctl config" with a file.
@@ -133,6 +134,55 @@ empty: {password: "", client_secret: null, key: /k.pem}
 	for _, want := range []string{"bob", "/rt", "CERT", "CA", "ES256", "/k.pem", `password: ""`, "client_secret: null"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("%s is missing in\n%s", want, output)
+		}
+	}
+}
+
+func TestConfigSetLeavesWhatAliasesAndMergesSupply(t *testing.T) {
+	const source = "{source: {type: file, cert: me.pem, key: me.key}}"
+	for _, tls := range []string{"base: &t " + source + "\ntls: *t\n", "base: &d {tls: " + source + "}\n<<: *d\n", "tls: &t " + source + "\nmine: *t\n"} {
+		path := filepath.Join(t.TempDir(), "config.yaml")
+		clitest.WriteFile(t, path, tls+"endpoint: &e old:1\nserver_name: *e\n")
+		for _, line := range []string{"set tls-ca-file ca.pem", "set server new:1"} {
+			if output, code := runConfig(t, path, strings.Fields(line)...); code != exit.Done {
+				t.Errorf("%s: %s", line, output)
+			}
+		}
+		file, err := dial.ReadClientFile(t.Context(), path)
+		if err != nil || file.Endpoint != "new:1" || file.ServerName != "old:1" {
+			t.Errorf("%q: read back %+v, %v", tls, file, err)
+		}
+		text, _ := os.ReadFile(path)
+		if file.TLS.Source.Key != "me.key" || strings.Count(string(text), "ca.pem") != 1 {
+			t.Errorf("%q has become\n%s", tls, text)
+		}
+	}
+}
+
+func TestConfigListHidesASecretAtItsAnchorAndInComments(t *testing.T) {
+	for _, file := range []string{
+		"headers:\n  # authorization: SECRET\n  x-team: a\nuser: ann",
+		"proxy:\n  url: http://proxy # was http://bob:SECRET@proxy\n  username: ann",
+		"mine: &p SECRET\nauth: {username: ann, password: *p}",
+		"mine: &h {authorization: SECRET}\nheaders: *h\nuser: ann",
+		"mine: &h {authorization: SECRET}\nheaders: {<<: *h}\nuser: ann",
+		"mine: &s {type: pem}\ntls: {source: {<<: *s, cert: ann, key: SECRET}}",
+		"mine: &u 'http://bob:SECRET@proxy'\nproxy: {url: *u, username: ann}",
+	} {
+		path := filepath.Join(t.TempDir(), "config.yaml")
+		clitest.WriteFile(t, path, file)
+		if output, code := runConfig(t, path, "list"); code != exit.Done || strings.Contains(output, "SECRET") || !strings.Contains(output, "ann") {
+			t.Errorf("%d:\n%s", code, output)
+		}
+	}
+}
+
+func TestConfigRefusesAKeyThatStandsTwice(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "config.yaml")
+	clitest.WriteFile(t, path, "endpoint: a:1\nendpoint: b:1\n")
+	for _, line := range []string{"set server c:1", "list"} {
+		if output, code := runConfig(t, path, strings.Fields(line)...); code != exit.Failed || !strings.Contains(output, `line 2: the key "endpoint"`) {
+			t.Errorf("%s: %d, %s", line, code, output)
 		}
 	}
 }

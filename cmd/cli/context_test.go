@@ -94,6 +94,28 @@ func TestContextsFile(t *testing.T) {
 	runLine(t, "", "node list --server "+serve(t, &stub{}), exit.Done)
 }
 
+func TestChangedContextsKeepTheirComments(t *testing.T) {
+	path := filepath.Join(isolate(t), "contexts.yaml")
+	t.Setenv(client.ContextsVariable, path)
+	const before = `# My clusters.
+current_context: a # Be careful.
+contexts:
+  a: {server: 'a:1'} # production
+  # Ask Ann first.
+  b:
+    server: b:1 # one replica
+  gone: # of last year
+    server: c:1
+`
+	clitest.WriteFile(t, path, before)
+	runLine(t, "", "context use b", exit.Done)
+	runLine(t, "", "context remove gone", exit.Done)
+	want, _, _ := strings.Cut(strings.Replace(before, ": a #", ": b #", 1), "  gone")
+	if got, err := os.ReadFile(path); err != nil || string(got) != want {
+		t.Errorf("%v:\n%s", err, got)
+	}
+}
+
 func TestPathsInAContextBeginAtItsFile(t *testing.T) {
 	folder, s := isolate(t), &stub{}
 	path := filepath.Join(folder, "contexts.yaml")

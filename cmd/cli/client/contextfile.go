@@ -64,7 +64,7 @@ func ReadContexts() (ContextsFile, error) {
 	return contexts, nil
 }
 
-// ChangeContexts locks and reads the contexts file, applies change, and writes the file back.
+// ChangeContexts locks and reads the contexts file, applies change, and writes the file back with its comments.
 func ChangeContexts(ctx context.Context, change func(*ContextsFile) error) (changed bool, err error) {
 	if contextsPath() == "" {
 		return false, errors.New("there is no place for contexts: set HOME or " + ContextsVariable)
@@ -85,8 +85,11 @@ func ChangeContexts(ctx context.Context, change func(*ContextsFile) error) (chan
 	if err := change(&file); err != nil || file.Current == current && maps.Equal(file.Contexts, before) {
 		return false, err
 	}
+	// Only the comments come from this reading. The file may be missing, and ReadContexts has reported all else.
+	content, _ := input.Read(ctx, file.path, input.Settings)
+	earlier, _ := input.ParseYAML(content, input.Settings)
 	var text bytes.Buffer
-	if err := output.Encode(&text, output.YAML, file); err != nil {
+	if err := output.EncodeWithComments(&text, file, earlier); err != nil {
 		return false, fmt.Errorf("encode contexts: %w", err)
 	}
 	if err := userfile.WritePrivate(file.path, text.Bytes()); err != nil {

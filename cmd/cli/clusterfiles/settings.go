@@ -79,31 +79,8 @@ func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
 
 // parseTree parses a YAML file and expands its aliases. It returns nil for an empty file. References
 // such as ${env:NAME} stay unresolved, since only the replicas' machines can resolve them.
-func parseTree(content []byte) (root *yaml.Node, err error) {
-	if root, err = input.ParseYAML(content, input.Configuration); root == nil {
-		return nil, err
-	}
-	fail := func(line int, _, text string) { err = cmp.Or[error](err, input.Problem{Line: line, Text: text}) }
-	root, _ = input.Resolver{Syntax: input.Nowhere, Fail: fail, Warn: func(int, string, string) {}}.Resolve(root)
-	return root, cmp.Or(err, checkDuplicateKeys(root))
-}
-
-// checkDuplicateKeys returns an error for a key that occurs twice in a map, where a merge would
-// silently keep the second value.
-func checkDuplicateKeys(node *yaml.Node) error {
-	seen := map[string]bool{}
-	for i, child := range node.Content {
-		if node.Kind == yaml.MappingNode && i%2 == 0 {
-			if seen[child.Value] {
-				return input.Problem{Line: child.Line, Text: fmt.Sprintf("the key %.80q stands twice: write its values under one", child.Value)}
-			}
-			seen[child.Value] = true
-		}
-		if err := checkDuplicateKeys(child); err != nil {
-			return err
-		}
-	}
-	return nil
+func parseTree(content []byte) (*yaml.Node, error) {
+	return input.Resolver{}.Expand(content, input.Configuration)
 }
 
 // replicaFile is the slim-cp.yaml that a replica should have.

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -19,13 +18,7 @@ import (
 // Encode writes maps, lists and scalars as JSON or YAML, with sorted keys.
 func Encode(output *bytes.Buffer, f Format, document any) error {
 	if f == YAML {
-		node, err := yamlNode(document)
-		if err != nil {
-			return err
-		}
-		encoder := yaml.NewEncoder(output)
-		encoder.SetIndent(2)
-		return encoder.Encode(node)
+		return EncodeWithComments(output, document, nil)
 	}
 	encoder := json.NewEncoder(output)
 	encoder.SetIndent("", "  ")

@@ -332,7 +332,11 @@ func (f *fleet) delivers(group, app string) bool {
 	if !ok || origin.Connected == 0 || !announced {
 		return false
 	}
-	if !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return connected(a.NodeID) }) {
+	runs := func(a fsm.Announcer) bool {
+		node, _ := view.Node(a.NodeID)
+		return connected(a.NodeID) && !node.IsUnconfirmed(a, f.clock)
+	}
+	if !slices.ContainsFunc(record.Announcers, runs) {
 		return false // Nothing shows that the instance still runs.
 	}
 	hub, ok := view.Group("a")

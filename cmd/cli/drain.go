@@ -167,7 +167,8 @@ func forgetGroupCommand(c *client.Client, printer *output.Printer) *cobra.Comman
 		Use:   "forget NAME",
 		Short: "Drop the records of a group that will not return",
 		Long: "Drop the records of a group that will not return: its nodes, and its links in a topology that commands manage. " +
-			"No node of it may be connected. Its secret stays; \"group remove\" drops that.",
+			"No node of it may be connected. Its secret stays; \"group remove\" drops that. " +
+			"The command also ends the alerts about a group that is down for a planned time.",
 		Args: cmdline.NamedArgs("NAME"), ValidArgsFunction: completeArgs(groupNames(c)),
 		RunE: func(command *cobra.Command, args []string) error {
 			answer, err := c.Submit(command, "forget group", &slimcppb.ForgetGroupRequest{Group: args[0]}, client.API.ForgetGroup)

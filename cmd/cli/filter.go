@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -42,24 +44,41 @@ func (f *filterFlags) statusesText() string {
 	return "applied only"
 }
 
-// check is called for an empty list. It fails if a filter names an unknown node or group, since a script must
-// not mistake a misspelled name for a node without links.
-func (f *filterFlags) check(command *cobra.Command, c *client.Client, action string) error {
-	unknown, err := f.findUnknown(command, c, action)
-	if len(unknown) > 0 {
-		return unknown[0]
+// groupAsNodeError means that a filter names a group where it takes a node.
+type groupAsNodeError struct{ group, node string }
+
+func (e groupAsNodeError) Error() string {
+	return fmt.Sprintf("%s is a group: name one of its nodes, such as %s", e.group, e.node)
+}
+
+// checkForRoutes is called for an empty list of routes. It fails if a filter names no known node, since a script
+// must not mistake a misspelled name for a node without routes.
+func (f *filterFlags) checkForRoutes(command *cobra.Command, c *client.Client) error {
+	unknown, err := f.findUnknown(command, c, "list routes")
+	return cmp.Or(append(unknown, err)...)
+}
+
+// checkForLinks is like checkForRoutes, but only warns of a group's name. That name is a valid filter, since the
+// list shows two groups that have no link yet as a row with their names.
+func (f *filterFlags) checkForLinks(command *cobra.Command, c *client.Client) error {
+	unknown, err := f.findUnknown(command, c, "list links")
+	for _, problem := range unknown {
+		if _, isGroup := errors.AsType[groupAsNodeError](problem); !isGroup {
+			return problem
+		}
 	}
+	output.Warn(command, xslices.Map(unknown, error.Error)...)
 	return err
 }
 
-// warnOfUnknown is like check, but only warns, since upstream's tool prints such a list like any other.
+// warnOfUnknown is like those checks, but only warns, since upstream's tool prints such a list like any other.
 func (f *filterFlags) warnOfUnknown(command *cobra.Command, c *client.Client, action string) error {
 	unknown, err := f.findUnknown(command, c, action)
 	output.Warn(command, xslices.Map(unknown, error.Error)...)
 	return err
 }
 
-// findUnknown returns an error for each filter that names no known node or group.
+// findUnknown returns an error for each filter that names no known node.
 func (f *filterFlags) findUnknown(command *cobra.Command, c *client.Client, action string) (unknown []error, err error) {
 	if f.origin == "" && f.target == "" {
 		return nil, nil
@@ -68,13 +87,16 @@ func (f *filterFlags) findUnknown(command *cobra.Command, c *client.Client, acti
 	if err != nil {
 		return nil, err
 	}
-	// Group names are valid filters too: a list shows two groups that have no link yet as a row with their names.
-	known := map[string]bool{"": true, everyNode: true}
+	known, nodeOfGroup := map[string]bool{"": true, everyNode: true}, map[string]string{}
 	for _, node := range nodes {
-		known[node.GetId()], known[node.GetDomain()] = true, true
+		known[node.GetId()], nodeOfGroup[node.GetDomain()] = true, node.GetId()
 	}
 	for _, id := range []string{f.origin, f.target} {
-		if !known[id] {
+		switch node, isGroup := nodeOfGroup[id]; {
+		case known[id]:
+		case isGroup:
+			unknown = append(unknown, fmt.Errorf("%s: %w", action, groupAsNodeError{id, node}))
+		default:
 			names := slices.Values(slices.Sorted(maps.Keys(known)))
 			unknown = append(unknown, fmt.Errorf("%s: %w", action, notFound("node", id, names)))
 		}

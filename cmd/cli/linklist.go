@@ -52,7 +52,7 @@ func (l *linkList) run(command *cobra.Command) error {
 		return err
 	})
 	if err == nil && len(links) == 0 {
-		err = l.filter.check(command, l.client, "list links")
+		err = l.filter.checkForLinks(command, l.client)
 	}
 	if err != nil {
 		return err

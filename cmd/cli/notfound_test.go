@@ -35,7 +35,6 @@ func TestFiltersOfUnknownNodes(t *testing.T) {
 		{"route list -t nobody --stale", "nobody"},
 		{"link list", ""},
 		{"link list --origin beta/b", ""},
-		{"link list --origin alpha -t beta", ""}, // groups, for pairs without a link
 		{"route list --origin * -t beta/b", ""},
 		{"route list", ""},
 	} {
@@ -50,6 +49,13 @@ func TestFiltersOfUnknownNodes(t *testing.T) {
 			t.Errorf("%s: exit code %d, stdout %q", c.line, got.Code, got.Stdout)
 		}
 		checkErrorLine(t, got.Stderr, "node "+c.unknown+" not found")
+	}
+	// A group's name matches no route, and of the links only the row of a pair without a link.
+	for line, code := range map[string]int{"route list --origin beta": exit.Failed, "route list -t beta": exit.Failed, "link list -t beta": exit.Done} {
+		got := run(t, Options{}, append(strings.Fields(line), "--server", address)...)
+		if got.Code != code || !strings.Contains(got.Stderr, "beta is a group: name one of its nodes, such as beta/b") {
+			t.Errorf("%s: exit code %d, stderr %q", line, got.Code, got.Stderr)
+		}
 	}
 	// Scripts that use upstream's tool know an empty list.
 	got := run(t, Options{Dialect: Slimctl}, "c", "link", "list", "-o", "nobody", "--server", address)

@@ -52,7 +52,7 @@ func (l *routeList) run(command *cobra.Command) error {
 		})
 	})
 	if err == nil && routes.received == 0 {
-		err = l.filter.check(command, l.client, "list routes")
+		err = l.filter.checkForRoutes(command, l.client)
 	}
 	if err != nil {
 		return err

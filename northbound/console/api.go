@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -179,6 +180,10 @@ type cachedResponse struct {
 func queryHandler(semaphore querySemaphore, runQuery query) http.Handler {
 	var last cachedResponse // guarded by semaphore
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if text, _ := url.QueryUnescape(r.URL.RawQuery); !utf8.ValidString(text) {
+			http.Error(w, "the query of this address is not UTF-8", http.StatusBadRequest)
+			return
+		}
 		var got cachedResponse
 		arrived := time.Now()
 		served := semaphore.run(r.Context(), func() {

@@ -283,6 +283,7 @@ func TestExplainTellsAnUnknownGroupFromOneThatIsKeptOut(t *testing.T) {
 		}
 		expect("name=org/ns/app&group=brelin", `"asked":"brelin","nearest":"berlin"`)
 		expect("a=berlin&b=tokyo", `"asked":"tokyo"`)
+		expect("name=%ff/ns/app&group=berlin", "is not UTF-8")
 		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "tokyo"}}})
 		expect("a=berlin&b=tokyo", "it is evicted")
 	})

@@ -77,6 +77,8 @@ func (f Format) decode(v Value, to reflect.Value) {
 	case to.Type() == reflect.TypeFor[CommaList]() && v.Node.Kind == yaml.SequenceNode:
 		to.SetString(strings.Join(f.decodeNew(v, reflect.TypeFor[[]string]()).Interface().([]string), ","))
 	case v.Node.Kind == yaml.ScalarNode && v.Node.Decode(to.Addr().Interface()) == nil:
+	case kind == reflect.Bool && v.HasReference():
+		v.Reject("true or false, written in the file: a reference gives only text", false)
 	case kind == reflect.Bool:
 		v.Reject("true or false, without quotes", false)
 	default:

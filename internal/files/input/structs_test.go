@@ -49,10 +49,12 @@ func TestDecodeReads(t *testing.T) {
 }
 
 func TestDecodeRefusesWithTheKeyAndWithoutTheValue(t *testing.T) {
+	t.Setenv("FLAG", "true")
 	repeated := "{" + strings.Repeat("text: a, ", 5000) + "}"
 	for file, want := range map[string]string{
 		"inner: s3cret":                  "inner: a single value: accepted: a map",
 		"flag: s3cret":                   "flag: a single value: accepted: true or false, without quotes",
+		"flag: ${env:FLAG}":              "flag: a single value: accepted: true or false, written in the file: a reference gives only text",
 		"list: [[a]]":                    "list[0]: a list: accepted: a single value",
 		"<<: [{flg: true}]":              "flg: unknown key; did you mean flag?",
 		"{<<: {text: a}, <<: {text: b}}": "<<: merged keys are not read: write them out",

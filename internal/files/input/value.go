@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -81,6 +82,8 @@ func (v Value) rejection(accepted string, shown bool) string {
 	switch {
 	case v.Node.Kind == yaml.MappingNode:
 		what = "a map"
+	case v.IsNull() && v.Node.Value == "" && strings.HasSuffix(v.Path, "]"): // It may be commented out behind its dash.
+		return "an empty item: remove its dash"
 	case v.IsNull():
 		what = "no value"
 	case v.Node.Kind == yaml.ScalarNode && shown:

@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"strings"
@@ -11,22 +12,25 @@ import (
 
 // addressingOfProfile returns the addressing that a profile asks for at an endpoint: "host", "path", or "" for the default.
 // An IP address cannot have a bucket's name before it. At Amazon the default is "host" for each name that allows it.
-func addressingOfProfile(ctx context.Context, profile, endpoint string) string {
+func addressingOfProfile(ctx context.Context, profile, endpoint string) (string, error) {
 	path := profilesPath()
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // The library has emptied a pipe.
-		return ""
+		return "", nil
 	}
 	content, _ := input.Read(ctx, path, input.Settings) // loadEnvironment has reported a file that is needed and unreadable.
 	content, _ = input.DecodeCredential(content)
-	switch addressingStyleIn(string(content), profile) {
+	switch style := addressingStyleIn(string(content), profile); style {
+	case "", "auto":
 	case "path":
-		return "path"
+		return "path", nil
 	case "virtual":
 		if parsed, err := parseEndpoint(endpoint); err == nil && net.ParseIP(parsed.Hostname()) == nil {
-			return "host"
+			return "host", nil
 		}
+	default:
+		return "", fmt.Errorf("%s: profile %q: addressing_style %.40q: accepted are auto, path and virtual", path, profile, style)
 	}
-	return ""
+	return "", nil
 }
 
 // addressingStyleIn returns a profile's addressing_style in a file of profiles, or "". Amazon's library for Go drops that

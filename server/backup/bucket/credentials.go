@@ -63,7 +63,9 @@ func ForCommand(given config.S3) Access {
 		}
 		settings.Endpoint, settings.CAFile = cmp.Or(settings.Endpoint, endpointIn(ctx, environment)), cmp.Or(os.Getenv("AWS_CA_BUNDLE"), settings.CAFile, profileIn(environment).CustomCABundle)
 		if given.Endpoint == "" && given.Addressing == "" { // A profile's addressing is not meant for the endpoint of a replica's file.
-			settings.Addressing = addressingOfProfile(ctx, profileIn(environment).Profile, settings.Endpoint)
+			if settings.Addressing, err = addressingOfProfile(ctx, profileIn(environment).Profile, settings.Endpoint); err != nil {
+				return settings, aws.Credentials{}, err
+			}
 		}
 		key, err := retrieve(ctx, environment)
 		settings.Region = regionFor(ctx, settings, environment, key)

@@ -214,6 +214,12 @@ func TestACommandTakesTheAddressingOfItsProfile(t *testing.T) {
 	}
 }
 
+func TestACommandRefusesAnUnknownAddressingOfItsProfile(t *testing.T) {
+	withProfiles(t, "[default]\ns3 =\n  addressing_style = host\n")
+	_, _, err := bucket.ForCommand(config.S3{AccessKeyID: "id", SecretAccessKey: "s"})(t.Context()) // No request is made.
+	wantError(t, err, `profile "default": addressing_style "host": accepted are auto, path and virtual`)
+}
+
 func TestACommandIgnoresConfiguredEndpointsIfItIsToldTo(t *testing.T) {
 	const ofVariable, ofFile = "http://127.0.0.3", "http://127.0.0.4" // No request is made.
 	for _, c := range []struct{ variable, profile, given, want string }{

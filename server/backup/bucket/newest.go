@@ -42,7 +42,7 @@ func NewestOfEachHistory(objects []Object, readLineage func(Object) (fsm.Lineage
 	for _, cluster := range slices.Sorted(maps.Keys(byCluster)) {
 		rest := byCluster[cluster]
 		slices.SortFunc(rest, func(a, b Object) int { // the newest first
-			return cmp.Or(compareStates(b, a), b.savedAt.Compare(a.savedAt), cmp.Compare(b.URL, a.URL))
+			return cmp.Or(compareStates(b, a), b.savedAt.Compare(a.savedAt), compareStored(b, a))
 		})
 		order := orderOf(rest)
 		for found := 0; len(rest) > 0 && found < maxHistories; found++ {

@@ -163,6 +163,11 @@ func TestTheNamesOfAnOlderVersionLeaveNoDoubtUnsaid(t *testing.T) {
 	}
 	withLineage := func(object Object) Object { object.leadership = 1; return object }
 	stored := func(object Object, seconds int64) Object { object.Stored = time.Unix(seconds, 0); return object }
+	version := func(seconds int64, id string) Object {
+		object := stored(withLineage(at(0, 1, 10)), seconds)
+		object.URL += versionMark + id
+		return object
+	}
 	upgraded := withLineage(at(9000, 2, 990))
 	const hour = 3600
 	for name, c := range map[string]struct{ past, newest []Object }{
@@ -177,6 +182,7 @@ func TestTheNamesOfAnOlderVersionLeaveNoDoubtUnsaid(t *testing.T) {
 		"a recovery and an upgrade":       {[]Object{withLineage(at(2*hour, 2, 50))}, []Object{at(hour, 1, 900), upgraded}},
 		"a wrong clock":                   {[]Object{stored(at(0, 1, 10), 0), stored(at(99*hour, 1, 20), 10), stored(at(20, 1, 30), 20)}, []Object{stored(at(30, 1, 40), 30)}},
 		"an object that was copied later": {[]Object{stored(at(0, 1, 10), hour), stored(at(20, 1, 30), 20)}, []Object{stored(at(30, 1, 40), 30)}},
+		"versions of one object":          {[]Object{version(0, "z"), version(10, "a")}, []Object{version(20, "m")}},
 		"a recovery in the original":      {nil, []Object{stored(at(0, 1, 950), 0), stored(at(30, 1, 410), 30)}},
 	} {
 		if got, err := NewestOfEachHistory(slices.Concat(c.past, c.newest), nil); err != nil || !slices.Equal(got, c.newest) {

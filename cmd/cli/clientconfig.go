@@ -24,9 +24,6 @@ import (
 	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
-// redacted is shown in place of a secret.
-const redacted = "(redacted)"
-
 // NewConfigCommand builds "slimctl config", which shows and changes slimctl's own configuration file.
 func NewConfigCommand() *cobra.Command {
 	list := listCommand("Show the file, without its secrets", func(command *cobra.Command) error {
@@ -34,7 +31,7 @@ func NewConfigCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		redact(document, "")
+		redact(document)
 		text, err := yaml.Marshal(document)
 		if err != nil {
 			return err
@@ -188,54 +185,6 @@ func setTLSKey(document *yaml.Node, key string, value any, replaced ...string) e
 	}
 	tls.Style = 0
 	return setKey(tls, key, value)
-}
-
-// redact replaces the secrets in a YAML tree: passwords, client secrets, tokens, the values of headers,
-// and inline private keys. It removes the comments, which may have earlier ones. parent is the mapping key whose value is node.
-func redact(node *yaml.Node, parent string) {
-	node.HeadComment, node.LineComment, node.FootComment = "", "", ""
-	if node.Kind != yaml.MappingNode {
-		for _, item := range node.Content {
-			redact(item, parent)
-		}
-		return
-	}
-	inline := lookUpKey(node, "type")
-	pem := inline >= 0 && node.Content[inline].Value == "pem"
-	for i := 0; i+1 < len(node.Content); i += 2 {
-		key, value := node.Content[i], node.Content[i+1]
-		redact(key, "")
-		redact(value, key.Value)
-		switch key.Value {
-		case "password", "client_secret", "refresh_token", "headers":
-			redactValue(value)
-		case "url": // The URL of a proxy may contain a password.
-			if strings.Contains(value.Value, "@") {
-				redactValue(value)
-			}
-		case "key":
-			if pem {
-				redactValue(value)
-			}
-		case "data":
-			if parent == "key" {
-				redactValue(value)
-			}
-		}
-	}
-}
-
-// redactValue replaces a secret, or each value of a map of secrets. An empty or null value stays, to
-// show that it is not set. The scalar is overwritten in place, which hides it at its anchor too.
-func redactValue(value *yaml.Node) {
-	switch {
-	case value.Kind == yaml.MappingNode:
-		for i := 1; i < len(value.Content); i += 2 {
-			redactValue(value.Content[i])
-		}
-	case value.ShortTag() != "!!null" && (value.Kind != yaml.ScalarNode || value.Value != ""):
-		*value = yaml.Node{Kind: yaml.ScalarNode, Value: redacted}
-	}
 }
 
 // readYAML returns the document of a client's file, nil if it is empty. The error names the file.

@@ -140,7 +140,12 @@ empty: {password: "", client_secret: null, key: /k.pem}
 
 func TestConfigSetLeavesWhatAliasesAndMergesSupply(t *testing.T) {
 	const source = "{source: {type: file, cert: me.pem, key: me.key}}"
-	for _, tls := range []string{"base: &t " + source + "\ntls: *t\n", "base: &d {tls: " + source + "}\n<<: *d\n", "tls: &t " + source + "\nmine: *t\n"} {
+	for _, tls := range []string{
+		"base: &t " + source + "\ntls: *t\n",
+		"base: &d {tls: " + source + "}\n<<: *d\n",
+		"tls: &t " + source + "\nmine: *t\n",
+		"tls: " + source + "\nnothing: &n {}\nheaders: # none\n  <<: *n\n",
+	} {
 		path := filepath.Join(t.TempDir(), "config.yaml")
 		clitest.WriteFile(t, path, tls+"endpoint: &e old:1\nserver_name: *e\n")
 		for _, line := range []string{"set tls-ca-file ca.pem", "set server new:1"} {
@@ -166,23 +171,31 @@ func TestConfigListHidesASecretAtItsAnchorAndInComments(t *testing.T) {
 		"mine: &p SECRET\nauth: {username: ann, password: *p}",
 		"mine: &h {authorization: SECRET}\nheaders: *h\nuser: ann",
 		"mine: &h {authorization: SECRET}\nheaders: {<<: *h}\nuser: ann",
+		"headers: {x: &p pem}\ntls: {source: {type: *p, cert: ann, key: SECRET}}",
+		"mine: &s [SECRET]\nheaders: {a: *s}\nuser: ann",
 		"mine: &s {type: pem}\ntls: {source: {<<: *s, cert: ann, key: SECRET}}",
 		"mine: &u 'http://bob:SECRET@proxy'\nproxy: {url: *u, username: ann}",
 	} {
 		path := filepath.Join(t.TempDir(), "config.yaml")
 		clitest.WriteFile(t, path, file)
-		if output, code := runConfig(t, path, "list"); code != exit.Done || strings.Contains(output, "SECRET") || !strings.Contains(output, "ann") {
+		output, code := runConfig(t, path, "list")
+		if code != exit.Done || strings.Contains(output, "SECRET") || !strings.Contains(output, "ann") {
 			t.Errorf("%d:\n%s", code, output)
 		}
 	}
 }
 
-func TestConfigRefusesAKeyThatStandsTwice(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "config.yaml")
-	clitest.WriteFile(t, path, "endpoint: a:1\nendpoint: b:1\n")
-	for _, line := range []string{"set server c:1", "list"} {
-		if output, code := runConfig(t, path, strings.Fields(line)...); code != exit.Failed || !strings.Contains(output, `line 2: the key "endpoint"`) {
-			t.Errorf("%s: %d, %s", line, code, output)
+func TestConfigRefusesKeysThatItCannotChange(t *testing.T) {
+	for file, want := range map[string]string{
+		"endpoint: a:1\nendpoint: b:1\n":           `line 2: the key "endpoint" stands twice`,
+		"mine: &k password\nauth: {*k : SECRET}\n": "line 2: a key that is no word",
+	} {
+		path := filepath.Join(t.TempDir(), "config.yaml")
+		clitest.WriteFile(t, path, file)
+		for _, line := range []string{"set server c:1", "list"} {
+			if output, code := runConfig(t, path, strings.Fields(line)...); code != exit.Failed || !strings.Contains(output, want) {
+				t.Errorf("%s: %d, %s", line, code, output)
+			}
 		}
 	}
 }

@@ -97,22 +97,34 @@ func TestContextsFile(t *testing.T) {
 func TestChangedContextsKeepTheirComments(t *testing.T) {
 	path := filepath.Join(isolate(t), "contexts.yaml")
 	t.Setenv(client.ContextsVariable, path)
-	const before = `# My clusters.
-current_context: a # Be careful.
-contexts:
-  a: {server: 'a:1'} # production
+	clitest.WriteFile(t, path, `# My clusters.
+current_context: gone
+contexts: # by name
+  a: &a {server: 'a:1'} # production
   # Ask Ann first.
   b:
     server: b:1 # one replica
+  c: *a # the same
   gone: # of last year
     server: c:1
+`)
+	const contexts = `contexts: # by name
+  a: # production
+    server: a:1
+  # Ask Ann first.
+  b:
+    server: b:1 # one replica
+  c: # the same
+    server: a:1
 `
-	clitest.WriteFile(t, path, before)
-	runLine(t, "", "context use b", exit.Done)
-	runLine(t, "", "context remove gone", exit.Done)
-	want, _, _ := strings.Cut(strings.Replace(before, ": a #", ": b #", 1), "  gone")
-	if got, err := os.ReadFile(path); err != nil || string(got) != want {
-		t.Errorf("%v:\n%s", err, got)
+	for _, step := range []struct{ line, want string }{
+		{"context remove gone", "# My clusters.\n" + contexts},
+		{"context use b", "# My clusters.\ncurrent_context: b\n" + contexts},
+	} {
+		runLine(t, "", step.line, exit.Done)
+		if got, err := os.ReadFile(path); err != nil || string(got) != step.want {
+			t.Errorf("%s: %v:\n%s", step.line, err, got)
+		}
 	}
 }
 

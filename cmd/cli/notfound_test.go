@@ -51,7 +51,9 @@ func TestFiltersOfUnknownNodes(t *testing.T) {
 		checkErrorLine(t, got.Stderr, "node "+c.unknown+" not found")
 	}
 	// A group's name matches no route, and of the links only the row of a pair without a link.
-	for line, code := range map[string]int{"route list --origin beta": exit.Failed, "route list -t beta": exit.Failed, "link list -t beta": exit.Done} {
+	for line, code := range map[string]int{
+		"route list --origin beta": exit.Failed, "route list -t beta": exit.Failed, "link list -t beta": exit.Done,
+	} {
 		got := run(t, Options{}, append(strings.Fields(line), "--server", address)...)
 		if got.Code != code || !strings.Contains(got.Stderr, "beta is a group: name one of its nodes, such as beta/b") {
 			t.Errorf("%s: exit code %d, stderr %q", line, got.Code, got.Stderr)

@@ -19,29 +19,38 @@ func (r Resolver) Expand(content []byte, kind Kind) (root *yaml.Node, err error)
 	r.Syntax, r.Warn = Nowhere, func(int, string, string) {}
 	r.Fail = func(line int, _, text string) { err = cmp.Or[error](err, Problem{Line: line, Text: text}) }
 	root, _ = r.Resolve(root)
-	removeAnchors(root)
-	return root, cmp.Or(err, checkDuplicateKeys(root))
+	tidy(root)
+	return root, cmp.Or(err, checkKeysAreWordsAndUnique(root))
 }
 
-func removeAnchors(node *yaml.Node) {
+// tidy removes the anchors of an expanded tree. It puts a map that a merge has left empty into braces, since
+// the library would write that map wrongly after a comment.
+func tidy(node *yaml.Node) {
 	node.Anchor = ""
+	if node.Kind == yaml.MappingNode && len(node.Content) == 0 {
+		node.Style = yaml.FlowStyle
+	}
 	for _, child := range node.Content {
-		removeAnchors(child)
+		tidy(child)
 	}
 }
 
-// checkDuplicateKeys returns an error for a key that occurs twice in a map. A change would reach only one of the two.
-func checkDuplicateKeys(node *yaml.Node) error {
+// checkKeysAreWordsAndUnique returns an error for a key that a change could miss: one that occurs twice in
+// its map, or that is an alias, a list or a map.
+func checkKeysAreWordsAndUnique(node *yaml.Node) error {
 	seen := map[string]bool{}
 	for i, child := range node.Content {
-		if node.Kind == yaml.MappingNode && i%2 == 0 {
-			if seen[child.Value] {
-				return Problem{Line: child.Line, Text: fmt.Sprintf("the key %.80q stands twice: write its values under one", child.Value)}
+		switch isKey := node.Kind == yaml.MappingNode && i%2 == 0; {
+		case !isKey:
+			if err := checkKeysAreWordsAndUnique(child); err != nil {
+				return err
 			}
+		case child.Kind != yaml.ScalarNode:
+			return Problem{Line: child.Line, Text: keyIsNoWord}
+		case seen[child.Value]:
+			return Problem{Line: child.Line, Text: fmt.Sprintf("the key %.80q stands twice: write its values under one", child.Value)}
+		default:
 			seen[child.Value] = true
-		}
-		if err := checkDuplicateKeys(child); err != nil {
-			return err
 		}
 	}
 	return nil

@@ -136,6 +136,8 @@ func (v Value) EachItem(accepted string, decode func(Value)) {
 	}
 }
 
+const keyIsNoWord = "a key that is no word: accepted: words as keys"
+
 // Entry is a key of a map, with its value.
 type Entry struct {
 	Key   string
@@ -165,7 +167,7 @@ func (v Value) Entries() (entries []Entry, problems []Problem) {
 			problems = append(problems, child.Problem("merged keys are not read: write them out"))
 		case key.Kind != yaml.ScalarNode || key.ShortTag() == "!!null":
 			child.Path = v.Path
-			problems = append(problems, child.Problem("a key that is no word: accepted: words as keys"))
+			problems = append(problems, child.Problem(keyIsNoWord))
 		case len(seen) == 1:
 			entries = append(entries, Entry{key.Value, child})
 		case len(seen) == 2:

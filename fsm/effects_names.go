@@ -2,11 +2,11 @@ package fsm
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/internal/config/namerules"
 )
 
@@ -40,8 +40,9 @@ func (c *comparison) compareAnnouncements() {
 	}
 }
 
-// compareCallers finds the groups in use that the new rules take a name's route from. It uses the present
-// topology for both sets of rules, since comparePaths reports what the topology takes.
+// compareCallers finds the groups in use that the new rules take a name's route from. It compares both sets
+// of rules in one topology, since comparePaths reports what the topology takes. It does so in the present
+// topology and in the new one: a group keeps a route against the rules only while it is on another's path.
 func (c *comparison) compareCallers() {
 	groups := c.before.groupsInUse()
 	lostCallers, reported := map[[2]Class][]string{}, map[string]bool{}
@@ -52,8 +53,7 @@ func (c *comparison) compareCallers() {
 		}
 		lost, isKnown := lostCallers[move]
 		if !isKnown {
-			was, will := c.before.Paths(move[0]), c.before.Paths(move[1])
-			lost = slices.DeleteFunc(slices.Clone(groups), func(group string) bool { return len(was.Hops(group)) == 0 || len(will.Hops(group)) > 0 })
+			lost = c.callersLostBetween(move[0], move[1], groups)
 			lostCallers[move] = lost
 		}
 		if service := ServiceOf(record.Name); len(lost) > 0 && !reported[service] {
@@ -61,6 +61,19 @@ func (c *comparison) compareCallers() {
 			c.add(CallersLost, fmt.Sprintf("%s (%s)", service, formatGroups(lost)))
 		}
 	}
+}
+
+// callersLostBetween returns those of the groups that have a name's route now, and lose it if its class changes.
+func (c *comparison) callersLostBetween(was, will Class, groups []string) (lost []string) {
+	now, withNewRules := c.before.Paths(was), c.before.Paths(will)
+	withNewLinks, withBoth := c.after.Paths(was), c.after.Paths(will)
+	for _, group := range groups {
+		hasRoute := func(paths *topology.Forest) bool { return len(paths.Hops(group)) > 0 }
+		if hasRoute(now) && (!hasRoute(withNewRules) || hasRoute(withNewLinks) && !hasRoute(withBoth)) {
+			lost = append(lost, group)
+		}
+	}
+	return lost
 }
 
 // findNewRulesWithoutNames finds the new rules that match no running name, and were evidently meant to match

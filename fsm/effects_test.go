@@ -247,6 +247,21 @@ func TestANarrowerExportTakesOnlyCallersThatHadARoute(t *testing.T) {
 	equal(t, "the effects", inShort(h.effects(configCommand(config, ""), ByFile)), "CALLERS_LOST org/a/app (group b)")
 }
 
+// A group on the path to a caller has the name's route, whatever the rule says.
+func TestANarrowerExportTakesACallerThatOnlyTheOldLinksKeepOnThePath(t *testing.T) {
+	for links, want := range map[string]string{
+		"a-b b-c": "",
+		"a-b a-c": "CALLERS_LOST org/a/app (group b)",
+		"a-c":     "PATH_LOST a↔b b↔c",
+	} {
+		h, sessions := linkedFleet(t, "abc", "a-b b-c")
+		h.announce(sessions["a"], Name{C0: "org", C1: "a", C2: "app"})
+		config := linksOf(links)
+		config.Names = &slimcppb.NameRules{Rules: []*slimcppb.NameRule{{Match: "org/a/*", Export: only("c")}}}
+		equal(t, links, h.harm(config, ByRestore), want)
+	}
+}
+
 func TestOnlyAHubWithNeighboursNeedsForceToLoseItsGuard(t *testing.T) {
 	for links, want := range map[string]string{
 		"h-a i-a": "HUB_UNGUARDED i",

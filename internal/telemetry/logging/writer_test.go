@@ -123,6 +123,23 @@ func TestCloseWaitsForNoReaderThatStandsStill(t *testing.T) {
 	})
 }
 
+// A goroutine of a library may still log while the process flushes its final error.
+func TestNothingFollowsTheLastLineBeforeClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &reader{still: make(chan struct{})}
+		w := NewWriter(r)
+		write(t, w, "Error: the cause")
+		closed := make(chan error)
+		go func() { closed <- w.Close(t.Context()) }()
+		synctest.Wait()
+		write(t, w, "late")
+		close(r.still)
+		if err, got := <-closed, r.lines(); err != nil || len(got) != 1 || w.Dropped() != 1 {
+			t.Errorf("lines are %q, with %d dropped: %v", got, w.Dropped(), err)
+		}
+	})
+}
+
 func TestAnEmptyWriteIsNoDroppedLine(t *testing.T) {
 	var out bytes.Buffer
 	w := NewWriter(&out)
